@@ -69,7 +69,10 @@ impl KubeNode {
         if self.roles.iter().any(|role| role == "etcd") {
             return Some(DatastoreKind::Etcd);
         }
-        let config = self.reported_config().filter(|_| self.is_server())?;
+        if !self.is_server() {
+            return None;
+        }
+        let config = self.reported_config()?;
         let is_set = |key| config.last(key).is_some_and(|value| !value.is_empty());
         if config.is_on("disable-etcd") {
             Some(DatastoreKind::External)

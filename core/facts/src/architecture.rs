@@ -12,7 +12,11 @@ impl Architecture {
     /// binary instead of its kernel: a Raspberry Pi often runs 32-bit binaries on a 64-bit kernel.
     #[must_use]
     pub fn of_program(header: &[u8]) -> Option<Self> {
-        let machine = header.get(18..20).filter(|_| header.starts_with(b"\x7fELF"))?;
+        if !header.starts_with(b"\x7fELF") {
+            return None;
+        }
+        // The field `e_machine` of the ELF header, in little-endian order.
+        let machine = header.get(18..20)?;
         match machine {
             [62, 0] => Some(Self::Amd64),
             [183, 0] => Some(Self::Arm64),

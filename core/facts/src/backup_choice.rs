@@ -45,7 +45,9 @@ pub struct BackupChoice<'a> {
 #[must_use]
 pub fn choose_backups(backups: &[KnownBackup], retention: Retention) -> BackupChoice<'_> {
     let mut clusters: BTreeMap<&str, Vec<&KnownBackup>> = BTreeMap::new();
-    backups.iter().for_each(|backup| clusters.entry(&backup.origin.cluster).or_default().push(backup));
+    for backup in backups {
+        clusters.entry(&backup.origin.cluster).or_default().push(backup);
+    }
     let mut choice = BackupChoice::default();
     for (cluster, mut all) in clusters {
         all.sort_by_key(|it| Reverse((it.origin.order, &it.run)));
@@ -68,16 +70,20 @@ fn spare_among<'a>(all: &[&'a KnownBackup], good: &KnownBackup, retention: Reten
         Retention::Least => (0, 0, 0),
         Retention::Periods { daily, weekly, monthly } => (daily, weekly, monthly),
     };
+    // The newest routine backup in each of the last `count` periods. `insert` is true only for the first backup of a period.
     let last_of_each = |count: u16, period: fn(Date) -> (i16, i16)| {
-        let mut seen = BTreeSet::new();
+        let mut covered_periods = BTreeSet::new();
         let routine = all.iter().copied().filter(|it| it.origin.reason.is_routine());
-        routine.filter(move |it| seen.insert(period(it.taken_at.to_zoned(TimeZone::UTC).date()))).take(count.into())
+        routine
+            .filter(move |it| covered_periods.insert(period(it.taken_at.to_zoned(TimeZone::UTC).date())))
+            .take(count.into())
     };
     let days: Vec<&KnownBackup> = last_of_each(daily, |day| (day.year(), day.day_of_year())).collect();
     let weeks = last_of_each(weekly, |day| (day.iso_week_date().year(), day.iso_week_date().week().into()));
     let months = last_of_each(monthly, |day| (day.year(), day.month().into()));
-    let kept: BTreeSet<&str> = days.iter().copied().chain(weeks).chain(months).map(|it| it.run.as_str()).collect();
-    let may_go = |it: &&KnownBackup| match it.origin.reason {
+    let retained_runs: BTreeSet<&str> =
+        days.iter().copied().chain(weeks).chain(months).map(|it| it.run.as_str()).collect();
+    let is_removable = |it: &&KnownBackup| match it.origin.reason {
         _ if it.run == good.run || it.origin.order > good.origin.order => false,
         // The good backup was restored. This newer one may be damaged, but it may also be the only copy of later writes.
         _ if it.taken_at > good.taken_at => false,
@@ -94,9 +100,11 @@ fn spare_among<'a>(all: &[&'a KnownBackup], good: &KnownBackup, retention: Reten
             days.len() == usize::from(daily)
                 && days.iter().copied().chain([good]).all(|day| it.origin.order < day.origin.order)
         }
-        BackupReason::Regular | BackupReason::Upgrade | BackupReason::Reboot => !kept.contains(it.run.as_str()),
+        BackupReason::Regular | BackupReason::Upgrade | BackupReason::Reboot => {
+            !retained_runs.contains(it.run.as_str())
+        }
     };
-    all.iter().copied().filter(may_go).collect()
+    all.iter().copied().filter(is_removable).collect()
 }
 
 impl<'a> BackupChoice<'a> {
@@ -112,14 +120,15 @@ impl BackupOrigin {
     /// Returns the origin of a new backup, given the `earlier` backups.
     #[must_use]
     pub fn after(earlier: &[KnownBackup], reason: BackupReason, cluster: String, now_unix: u64) -> Self {
-        let is_another = choose_backups(earlier, Retention::All).of_earlier_cluster(&cluster).is_some();
+        let is_another_cluster = choose_backups(earlier, Retention::All).of_earlier_cluster(&cluster).is_some();
         let order = earlier.iter().map(|it| it.origin.order.saturating_add(1)).fold(now_unix, u64::max);
-        Self { reason, cluster, order, unconfirmed: is_another && reason != BackupReason::NewCluster }
+        Self { reason, cluster, order, unconfirmed: is_another_cluster && reason != BackupReason::NewCluster }
     }
 
     /// Records that the cluster was restored from this backup. It now outranks all backups before `order`, which may be damaged.
     pub fn note_restore(&mut self, order: u64) {
-        (self.order, self.unconfirmed) = (self.order.max(order), false);
+        self.order = self.order.max(order);
+        self.unconfirmed = false;
     }
 }
 

@@ -76,7 +76,10 @@ impl Destination {
     /// # Errors
     /// If the user name is not valid.
     pub fn or_user(self, user: Option<&str>) -> Result<Self, DestinationError> {
-        let Some(user) = user.filter(|_| self.user.is_none()) else { return Ok(self) };
+        if self.user.is_some() {
+            return Ok(self);
+        }
+        let Some(user) = user else { return Ok(self) };
         Ok(Self { user: format!("{user}@{self}").parse::<Self>()?.user, ..self })
     }
 

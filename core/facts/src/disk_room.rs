@@ -6,7 +6,8 @@ const EVICTS_BELOW: u64 = 20;
 /// Returns the reason why `needed` bytes cannot be written safely to this disk while K3s runs; `None` if they can.
 #[must_use]
 pub fn why_no_room(disk: &DiskFacts, needed: u64) -> Option<String> {
-    let (free, reserve) = (disk.free, disk.total / EVICTS_BELOW);
+    let free = disk.free;
+    let reserve = disk.total / EVICTS_BELOW;
     let would_evict = free >= reserve && free.saturating_sub(needed) < reserve;
     (free < needed || would_evict).then(|| {
         let (free, needed) = (free / 1_000_000, needed / 1_000_000);

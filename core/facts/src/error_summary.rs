@@ -3,7 +3,8 @@
 #[must_use]
 pub fn error_summary(output: &str) -> &str {
     let is_cause = |line: &&str| ["panic: ", "fatal error: ", "SIG"].iter().any(|begin| line.starts_with(begin));
-    let cause = output.lines().find(is_cause).filter(|_| output.contains("\ngoroutine "));
+    let is_go_crash = output.contains("\ngoroutine ");
+    let cause = if is_go_crash { output.lines().find(is_cause) } else { None };
     cause.or_else(|| output.lines().rfind(|line| !line.trim().is_empty())).unwrap_or_default().trim()
 }
 

@@ -16,7 +16,10 @@ impl ImageName {
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | '/' | ':' | '[' | ']');
-        let (name, tag) = text.rsplit_once(':').filter(|_| text.chars().all(is_plain) && !text.starts_with('-'))?;
+        if !text.chars().all(is_plain) || text.starts_with('-') {
+            return None;
+        }
+        let (name, tag) = text.rsplit_once(':')?;
         if tag.is_empty() || tag.contains('/') || name.split('/').any(str::is_empty) {
             return None;
         }

@@ -22,22 +22,23 @@ pub fn last_error(lines: &[String]) -> Option<String> {
     if let Some(signal) = unexpected_signal(journal) {
         return Some(format!("no fatal error before SIG{signal}"));
     }
-    let own = lines_of_k3s(file, journal);
+    let k3s_lines = lines_of_k3s(file, journal);
     // K3s logs every error response that it sends, for example to a client that connects too early. Ignore those.
-    if let Some(error) = own.iter().rfind(|text| text.contains("level=error") && !text.contains("msg=\"Sending HTTP/"))
+    if let Some(error) =
+        k3s_lines.iter().rfind(|text| text.contains("level=error") && !text.contains("msg=\"Sending HTTP/"))
     {
         return Some(without_fields(error));
     }
     // The last line of a stack trace does not explain the failure.
-    if own.iter().any(|text| text.starts_with("goroutine ")) {
+    if k3s_lines.iter().any(|text| text.starts_with("goroutine ")) {
         return None;
     }
-    own.last().map(|text| without_fields(text))
+    k3s_lines.last().map(|text| without_fields(text))
 }
 
 fn lines_of_k3s<'a>(file: &[Line<'a>], journal: &[Line<'a>]) -> Vec<&'a str> {
-    let own = file.iter().chain(journal).filter(|(source, _)| *source != Some("systemd"));
-    own.map(|(_, text)| *text).filter(|text| !text.trim().is_empty()).collect()
+    let k3s_lines = file.iter().chain(journal).filter(|(source, _)| *source != Some("systemd"));
+    k3s_lines.map(|(_, text)| *text).filter(|text| !text.trim().is_empty()).collect()
 }
 
 fn until_last_exit<'a>(journal: &'a [Line<'a>]) -> &'a [Line<'a>] {
@@ -50,9 +51,11 @@ fn unexpected_signal<'a>(journal: &[Line<'a>]) -> Option<&'a str> {
     if journal.iter().any(|(source, text)| *source == Some("systemd") && text.contains("timed out")) {
         return None;
     }
-    let (_, exit) = journal.last()?.1.split_once(PROCESS_EXITED)?;
+    let (_, last_text) = journal.last()?;
+    let (_, exit) = last_text.split_once(PROCESS_EXITED)?;
     let status = exit.strip_prefix("killed").or_else(|| exit.strip_prefix("dumped"))?;
-    Some(status.split_once('/')?.1)
+    let (_, signal) = status.split_once('/')?;
+    Some(signal)
 }
 
 /// The source of a line, if it is from the journal, and its text.
@@ -61,12 +64,16 @@ type Line<'a> = (Option<&'a str>, &'a str);
 /// Returns the lines since the last requested start. Automatic restarts do not count, because the error that caused them is still
 /// relevant.
 fn since_requested_start<'a>(journal: &'a [Line<'a>]) -> &'a [Line<'a>] {
-    let (mut start, mut is_automatic) = (0, false);
+    let mut start = 0;
+    let mut is_automatic = false;
     for (index, (_, text)) in journal.iter().enumerate().filter(|(_, (source, _))| *source == Some("systemd")) {
         if text.contains("Scheduled restart job") {
             is_automatic = true;
-        } else if text.starts_with("Starting ") && !std::mem::take(&mut is_automatic) {
-            start = index;
+        } else if text.starts_with("Starting ") {
+            if !is_automatic {
+                start = index;
+            }
+            is_automatic = false;
         }
     }
     journal.get(start..).unwrap_or_default()
@@ -74,11 +81,13 @@ fn since_requested_start<'a>(journal: &'a [Line<'a>]) -> &'a [Line<'a>] {
 
 /// Returns the lines since the last start. K3s' log file has no lines from systemd, but K3s logs its version at every start.
 fn since_last_version<'a>(file: &'a [Line<'a>]) -> &'a [Line<'a>] {
-    let (mut start, mut running) = (0, None);
+    let mut start = 0;
+    let mut running = None;
     for (index, (_, text)) in file.iter().enumerate() {
         let version = text.split_once("Starting k3s ").map(|(_, version)| version);
         if version.is_some() && version != running {
-            (start, running) = (index, version);
+            start = index;
+            running = version;
         }
     }
     file.get(start..).unwrap_or_default()

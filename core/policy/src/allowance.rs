@@ -1,3 +1,5 @@
+//! The record of what a policy has allowed a run to do, and until when.
+
 use belay_facts::K3sVersion;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};

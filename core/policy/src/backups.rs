@@ -22,17 +22,17 @@ impl RegularBackups {
     pub(crate) fn of_spec(spec: &BackupsSpec) -> Result<Self, WrongField> {
         let every = spec.every.as_deref().map_or(Ok(Span::seconds(DAY)), read_duration).ok();
         let every = every.filter(|it| (HOUR..=31 * DAY).contains(&it.as_seconds()));
-        let kept = |key, number: Option<i32>, usual| {
-            let number = u16::try_from(number.unwrap_or(usual)).ok().filter(|it| *it <= MAX_KEPT);
+        let read_count = |key, number: Option<i32>, default| {
+            let number = u16::try_from(number.unwrap_or(default)).ok().filter(|it| *it <= MAX_KEPT);
             number.ok_or_else(|| Field::Backups(key).wrong(format!("specify a number from 0 to {MAX_KEPT}")))
         };
         Ok(Self {
             every: every
                 .ok_or_else(|| Field::Backups("every").wrong("specify a duration from 1h to 31d, such as 1d"))?,
             retention: Retention::Periods {
-                daily: kept("keepDaily", spec.keep_daily, 7)?,
-                weekly: kept("keepWeekly", spec.keep_weekly, 4)?,
-                monthly: kept("keepMonthly", spec.keep_monthly, 6)?,
+                daily: read_count("keepDaily", spec.keep_daily, 7)?,
+                weekly: read_count("keepWeekly", spec.keep_weekly, 4)?,
+                monthly: read_count("keepMonthly", spec.keep_monthly, 6)?,
             },
         })
     }
@@ -66,8 +66,8 @@ fn has_passed(seconds: u64, since: Option<Timestamp>, now: Timestamp) -> bool {
 }
 
 impl BackupMemory {
-    /// Whether a backup is due. A failed backup is retried every hour. While the share is unavailable, only the regular schedule
-    /// applies.
+    /// Whether a backup is due. A failed backup is retried every hour. `has_share` is false while the directory for the second
+    /// copy is unavailable; only the regular schedule applies then.
     #[must_use]
     pub fn is_due(&self, now: Timestamp, has_share: bool) -> bool {
         let is_wanted = has_passed(self.every.as_seconds(), self.last, now) || self.failure.is_some() && has_share;

@@ -36,23 +36,24 @@ impl ChannelFile {
     pub const LONGEST: usize = 256 * 1024;
 
     /// Returns what the cluster publishes now. It is derived from the journals alone, so a rollback or a later follow-up withdraws a
-    /// release. `running` contains the releases of the nodes.
+    /// release. `running` contains the releases of the nodes, and `after` is how long a release must run before it is published.
     #[must_use]
     pub fn of_history(history: &History, running: &[K3sVersion], after: Span, now: Timestamp) -> Self {
         let mut releases: BTreeMap<&K3sVersion, Published> = BTreeMap::new();
         let mut rest = history.0.as_slice();
         while let Some((run, later)) = rest.split_first() {
             rest = later;
-            let Some(since) = run.aftermath.ended.filter(|_| run.goal == Goal::Upgrade && run.has_committed()) else {
+            if run.goal != Goal::Upgrade || !run.has_committed() {
                 continue;
-            };
-            let has_got_worse = history.0.iter().any(|any| any.to == run.to && any.worse().next().is_some());
+            }
+            let Some(since) = run.aftermath.ended else { continue };
+            let has_regression = history.0.iter().any(|any| any.to == run.to && any.worse().next().is_some());
             let mut upgrades = history.0.iter().rev().filter(|any| any.goal == Goal::Upgrade && any.to == run.to);
             let lacks_add_on = upgrades.find_map(|any| any.has_add_ons) == Some(false);
             let is_unverified = history.0.iter().any(|any| any.to == run.to && any.changed().next().is_some());
-            if has_got_worse || is_unverified || lacks_add_on || is_undone(run, later, running) {
+            if has_regression || is_unverified || lacks_add_on || is_undone(run, later, running) {
                 releases.remove(&run.to);
-            } else if has_had_its_time(run, later, after, now) {
+            } else if has_run_long_enough(run, later, after, now) {
                 let binaries = binaries_of(history.0.get(..history.0.len() - later.len()).unwrap_or_default(), &run.to);
                 releases.insert(&run.to, Published { release: run.to.clone(), binaries, since });
             }
@@ -64,8 +65,8 @@ impl ChannelFile {
     /// Removes withdrawn releases and adds none. Used when the policy, the time or the running releases are unknown.
     #[must_use]
     pub fn without_withdrawn(mut self, history: &History) -> Self {
-        let left = Self::of_history(history, &[], Span::ZERO, Timestamp::MAX);
-        self.releases.retain(|it| left.releases.iter().any(|other| other.release == it.release));
+        let not_withdrawn = Self::of_history(history, &[], Span::ZERO, Timestamp::MAX);
+        self.releases.retain(|it| not_withdrawn.releases.iter().any(|other| other.release == it.release));
         self
     }
 
@@ -132,12 +133,12 @@ fn is_undone(run: &PastRun, later: &[PastRun], running: &[K3sVersion]) -> bool {
 
 /// Whether the release ran for at least `after`, counted until the next upgrade. Any follow-up that was due in that period must have
 /// run.
-fn has_had_its_time(run: &PastRun, later: &[PastRun], after: Span, now: Timestamp) -> bool {
+fn has_run_long_enough(run: &PastRun, later: &[PastRun], after: Span, now: Timestamp) -> bool {
     let Some(since) = run.aftermath.ended else { return false };
-    let Ok(ripe) = since.checked_add(after.duration()) else { return false };
+    let Ok(publishable_at) = since.checked_add(after.duration()) else { return false };
     let next = later.iter().find(|other| other.has_changed_k3s() && other.to != run.to);
-    ripe <= next.and_then(|next| next.aftermath.ended).unwrap_or(now)
-        && run.aftermath.follow_ups.due(since, ripe).is_none()
+    publishable_at <= next.and_then(|next| next.aftermath.ended).unwrap_or(now)
+        && run.aftermath.follow_ups.due(since, publishable_at).is_none()
 }
 
 /// The release may have been installed by several runs, each on some of the nodes.

@@ -58,27 +58,28 @@ pub struct Permission {
 pub fn decide(situation: Situation, releases: &Releases, memory: &mut Memory) -> Decision {
     let Situation { policy, switch, approval, history, release, running, proposed_plan, now, .. } = situation.clone();
     let Some(wanted) = &policy.wanted else {
-        (memory.proposal, memory.refusal) = (None, None);
+        memory.proposal = None;
+        memory.refusal = None;
         return Decision::Rest(PolicyStatus::new(
             State::UpToDate,
             "the policy specifies only backups, no upgrades".to_owned(),
         ));
     };
     if let Some(oldest) = running.first().filter(|oldest| **oldest >= release) {
-        (memory.proposal, memory.refusal) = (None, None);
+        memory.proposal = None;
+        memory.refusal = None;
         let newer = if *oldest > release { format!(", which is newer than {release}") } else { String::new() };
         let left_out = if policy.without.is_empty() { "" } else { "; excluded: " };
         let says = format!("up to date: the cluster runs {oldest}{newer}{left_out}{}", policy.without.join(", "));
         return Decision::Rest(PolicyStatus::new(State::UpToDate, says).about(&release));
     }
-    if let Some(status) = situation.went_back(&release) {
+    if let Some(status) = situation.rolled_back_status(&release) {
         return Decision::Rest(status);
     }
-    if let Some((run, worse)) = history.worse_since_upgrade() {
-        let (id, says) = (
-            &run.id,
-            format!("{release} is on hold, because a follow-up of run {} found a regression: {worse}", run.id),
-        );
+    if let Some((run, regression)) = history.worse_since_upgrade() {
+        let id = &run.id;
+        let says =
+            format!("{release} is on hold, because a follow-up of run {} found a regression: {regression}", run.id);
         let next = vec![
             format!("see the regressions: belay check --since {id}"),
             format!("accept it: belay auto approve {id}"),
@@ -92,6 +93,7 @@ pub fn decide(situation: Situation, releases: &Releases, memory: &mut Memory) ->
     let options =
         [vec![format!("--to={release}")], policy.upgrade_options(now.to_zoned(TimeZone::UTC).date())].concat();
     let needs_approval = policy.approval || enters_unknown_minor(releases, &running, &release);
+    // Forget a proposed plan or a refusal that no longer matches the policy or the cluster.
     memory
         .proposal
         .take_if(|it| !needs_approval || it.options != options || it.running != running || proposed_plan.is_none());
@@ -123,7 +125,9 @@ pub fn decide(situation: Situation, releases: &Releases, memory: &mut Memory) ->
         return Decision::Later(with_failed_attempt(waiting, &history, &release), work(None));
     }
     let Some((proposal, file)) = memory.proposal.as_ref().zip(proposed_plan) else { return Decision::Work(work(None)) };
-    let (id, to, mut says) = (&proposal.id, &proposal.to, waiting.says.clone());
+    let id = &proposal.id;
+    let to = &proposal.to;
+    let mut says = waiting.says.clone();
     let next = vec![
         format!("review the plan: belay plan show {file}"),
         format!("review its risks: belay check --to {to}"),
@@ -144,17 +148,21 @@ fn with_failed_attempt(waiting: PolicyStatus, history: &History, release: &K3sVe
 }
 
 impl Situation {
+    /// The status to report if an earlier upgrade to `hop` was rolled back.
     /// `hop` is the target release of the policy, or a release on the upgrade path to it.
-    fn went_back(&self, hop: &K3sVersion) -> Option<PolicyStatus> {
-        let (run, given_up) = self.history.went_back(hop, &self.running)?;
-        let so = if *given_up == self.release {
+    fn rolled_back_status(&self, hop: &K3sVersion) -> Option<PolicyStatus> {
+        let (run, rolled_back) = self.history.went_back(hop, &self.running)?;
+        let consequence = if *rolled_back == self.release {
             "so Belay is waiting for another release"
         } else {
             "and the upgrade path includes it"
         };
-        let status = PolicyStatus::new(State::WentBack, format!("{given_up} was rolled back (run {}), {so}", run.id));
+        let status = PolicyStatus::new(
+            State::WentBack,
+            format!("{rolled_back} was rolled back (run {}), {consequence}", run.id),
+        );
         let next =
-            vec![format!("see why: belay report {}", run.id), format!("to retry: belay upgrade --to {given_up}")];
+            vec![format!("see why: belay report {}", run.id), format!("to retry: belay upgrade --to {rolled_back}")];
         Some(PolicyStatus {
             code: run.code.or(status.code),
             run: Some(run.id.clone()),
@@ -170,10 +178,10 @@ impl Work {
     pub fn refuse_hop(&self, hop: &K3sVersion, releases: &Releases) -> Option<PolicyStatus> {
         // Only an accepted risk lets the next hop skip a minor.
         let is_new = self.situation.running.iter().all(|running| running.minor < hop.minor);
-        let skips = is_new && releases.is_later_minor(hop.minor) && !self.needs_approval;
+        let skips_to_unknown_minor = is_new && releases.is_later_minor(hop.minor) && !self.needs_approval;
         let why = "a policy never skips a minor version to reach one that is unknown to Belay";
         let next = vec!["set the policy to the next minor version first".to_owned()];
-        self.situation.went_back(hop).or_else(|| skips.then(|| self.blocked(why, next)))
+        self.situation.rolled_back_status(hop).or_else(|| skips_to_unknown_minor.then(|| self.blocked(why, next)))
     }
 
     #[must_use]

@@ -1,4 +1,7 @@
 //! Tracks which nodes accept Belay's own SSH key from this server, and when a reconciliation checks them again (ADR 0047).
+//!
+//! To enrol a node, Belay runs an *enrolment pod* on it, which adds one line with that key to `authorized_keys` and reports the node's
+//! host keys.
 
 mod ssh_server;
 mod trouble;
@@ -56,9 +59,13 @@ pub fn authorized_line(public_key: &str, from: &BTreeSet<IpAddr>) -> String {
 impl EnrolledNode {
     /// Allows the next enrolment pod to report a different host key.
     pub fn forget_host_key(&mut self) {
-        (self.sshd, self.is_proven, self.checked_at, self.trouble) = (None, false, None, None);
+        self.sshd = None;
+        self.is_proven = false;
+        self.checked_at = None;
+        self.trouble = None;
     }
 
+    /// Records the result of a login. `is_ready` is whether the Node is Ready; if it is not, that explains most failures.
     pub fn note_login(&mut self, login: Result<(), Trouble>, is_ready: bool) {
         self.is_proven |= login.is_ok();
         self.trouble = login.err().map(|trouble| match trouble {
@@ -85,10 +92,11 @@ impl EnrolledNode {
         };
     }
 
+    /// Whether the login must be checked again, because the expected `authorized_keys` line has changed or the last check is old.
     #[must_use]
     pub fn is_due(&self, line: &str, now: Timestamp) -> bool {
-        let rest = if self.trouble.is_some() { TRY_AGAIN } else { CHECK_AGAIN };
-        self.checked_line != line || self.checked_at.is_none_or(|at| now.duration_since(at).abs() >= rest)
+        let interval = if self.trouble.is_some() { TRY_AGAIN } else { CHECK_AGAIN };
+        self.checked_line != line || self.checked_at.is_none_or(|at| now.duration_since(at).abs() >= interval)
     }
 }
 
@@ -100,10 +108,11 @@ impl Enrolment {
 
     /// Updates the list from the cluster's relevant nodes. Only a new Node object may have a new host key.
     pub fn follow(&mut self, nodes: &[KubeNode]) {
-        let counted: BTreeSet<&String> = nodes.iter().map(|node| &node.name).collect();
-        self.nodes.retain(|name, known| counted.contains(name) || known.is_proven || known.line.is_some());
-        for (_, gone) in self.nodes.iter_mut().filter(|(name, _)| !counted.contains(name)) {
-            (gone.trouble, gone.checked_at) = (None, None);
+        let current_names: BTreeSet<&String> = nodes.iter().map(|node| &node.name).collect();
+        self.nodes.retain(|name, known| current_names.contains(name) || known.is_proven || known.line.is_some());
+        for (_, removed_node) in self.nodes.iter_mut().filter(|(name, _)| !current_names.contains(name)) {
+            removed_node.trouble = None;
+            removed_node.checked_at = None;
         }
         for node in nodes {
             let known = self.nodes.entry(node.name.clone()).or_default();
@@ -113,15 +122,18 @@ impl Enrolment {
             }
             // Any attempt fails while a node is going down, so the error from that attempt must not persist.
             if !node.ready && known.trouble.as_ref().is_some_and(|it| *it != Trouble::HostKeyChanged) {
-                (known.trouble, known.checked_at) = (Some(Trouble::NotReady), None);
+                known.trouble = Some(Trouble::NotReady);
+                known.checked_at = None;
             }
             let address = node.addresses().find_map(|address| address.parse().ok()).or(known.address);
             if known.address != address {
-                (known.address, known.checked_at) = (address, None);
+                known.address = address;
+                known.checked_at = None;
             }
         }
     }
 
+    /// Whether a login to this node has succeeded with the host key that is pinned now.
     #[must_use]
     pub fn reaches(&self, node: &str) -> bool {
         self.nodes.get(node).is_some_and(|known| known.is_proven)
@@ -171,7 +183,7 @@ impl Enrolment {
     /// release.
     #[must_use]
     pub fn add_troubles(&self, status: PolicyStatus) -> PolicyStatus {
-        let (causes, cures): (Vec<_>, Vec<_>) = self
+        let (causes, fixes): (Vec<_>, Vec<_>) = self
             .lasting_troubles()
             .map(|(name, trouble)| {
                 (format!("Belay cannot log in to {name} with its key: {trouble}"), trouble.cure(name))
@@ -180,12 +192,12 @@ impl Enrolment {
         if causes.is_empty() {
             return status;
         }
-        let is_calm = matches!(status.state, State::UpToDate | State::Waiting);
+        let was_fine = matches!(status.state, State::UpToDate | State::Waiting);
         PolicyStatus {
-            state: if is_calm { State::Blocked } else { status.state },
-            code: if is_calm { Some(ErrorCode::LoginFailed) } else { status.code },
+            state: if was_fine { State::Blocked } else { status.state },
+            code: if was_fine { Some(ErrorCode::LoginFailed) } else { status.code },
             says: format!("{}. Also: {}", causes.join("; "), status.says),
-            next: [cures, status.next].concat(),
+            next: [fixes, status.next].concat(),
             ..status
         }
     }

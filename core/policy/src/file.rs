@@ -34,10 +34,10 @@ const MAY_BE_EMPTY: [&str; 6] = ["metadata", "status", "freeze", "accept", "with
 /// If the text is not a policy or has an unknown key. The error includes the line.
 pub fn read_policy_file(text: &str) -> Result<PolicySpec, LineError> {
     let file: PolicyFile = read_yaml(text, &MAY_BE_EMPTY)?;
-    for (key, is, wanted) in [("apiVersion", file.api_version, API_VERSION), ("kind", file.kind, KIND)] {
-        if !is.value.eq_ignore_ascii_case(wanted) {
-            let why = format!("`{}` is not supported; use `{key}: {wanted}`", is.value);
-            return Err(LineError { line: is.referenced.line(), why });
+    for (key, actual, wanted) in [("apiVersion", file.api_version, API_VERSION), ("kind", file.kind, KIND)] {
+        if !actual.value.eq_ignore_ascii_case(wanted) {
+            let why = format!("`{}` is not supported; use `{key}: {wanted}`", actual.value);
+            return Err(LineError { line: actual.referenced.line(), why });
         }
     }
     Ok(file.spec)

@@ -66,9 +66,10 @@ impl Aftermath {
 impl PastRun {
     #[must_use]
     pub fn new(plan: &Plan, states: &NodeStates, allowance: Option<Allowance>, aftermath: Aftermath) -> Option<Self> {
-        let (goal, end) = (plan.nodes.first()?.goal, cluster_end(states));
+        let goal = plan.nodes.first()?.goal;
+        let end = cluster_end(states);
         let gave_up = match goal {
-            Goal::Upgrade => states.values().any(gave_up_release).then(|| plan.to.clone()),
+            Goal::Upgrade => states.values().any(rules_out_retry).then(|| plan.to.clone()),
             Goal::Restore => plan.nodes.iter().filter(|node| node.from > node.to).map(|node| node.from.clone()).max(),
             Goal::Backup | Goal::Rehearse | Goal::Drill | Goal::Reboot => None,
         };
@@ -79,6 +80,7 @@ impl PastRun {
         let committed = with_states().filter(|(_, state)| state.end() == Some(EndState::Committed));
         let binaries = committed.flat_map(|(node, _)| &node.artifacts).map(|it| (it.arch.clone(), it.sha256)).collect();
         let is_regular = plan.nodes.iter().any(|node| node.reason == Some(BackupReason::Regular));
+        // The soak of the last node that has a result shows the state in which the run left the cluster.
         let in_order = plan.order.iter().flat_map(|group| &group.nodes);
         let has_add_ons = in_order.clone().rev().find_map(|node| match states.get(node)?.proof::<Soak>(node) {
             Ok(proof) => Some(proof?.impact.left_open?.iter().all(|it| it.what != OpenKind::AddOn)),
@@ -92,12 +94,11 @@ impl PastRun {
             left_open.into_iter().flatten().filter(|it| it.what == OpenKind::Object).map(|it| it.says).collect();
         let left_unhealthy =
             (!objects.is_empty()).then(|| format!("{} ({})", Since::UNHEALTHY_OBJECTS, objects.join(", ")));
-        let (id, to) = (plan.id.clone(), plan.to.clone());
         Some(Self {
-            id,
+            id: plan.id.clone(),
             goal,
             from: plan.nodes.iter().map(|node| &node.from).max()?.clone(),
-            to,
+            to: plan.to.clone(),
             end,
             needs_human,
             gave_up,
@@ -160,14 +161,15 @@ impl PastRun {
     }
 }
 
+/// Whether the run on this node prevents the policy from trying the release again.
 /// A release is retried only if it never started, and no step failed while K3s was down.
-fn gave_up_release(node: &RunState) -> bool {
-    let went_back = node.turn().is_some_and(|(reached, cause)| match reached {
+fn rules_out_retry(node: &RunState) -> bool {
+    let release_failed = node.turn().is_some_and(|(reached, cause)| match reached {
         Reached::Prepared => false,
         Reached::Stopped => cause.step.is_some() && !is_refused_stop(cause),
         Reached::Started | Reached::SwappedBack => true,
     });
-    went_back || node.end() == Some(EndState::Abandoned)
+    release_failed || node.end() == Some(EndState::Abandoned)
 }
 
 /// Whether the stop was refused, for example because another server was down. K3s was not touched in that case.
@@ -197,19 +199,22 @@ impl History {
             // A user may have rolled back manually, or from another machine.
             let is_undone =
                 run.goal == Goal::Upgrade && run.has_committed() && running.iter().all(|version| *version < run.to);
-            let given_up = run.gave_up.as_ref().or(is_undone.then_some(&run.to))?;
-            let leads_there = given_up == release || run.allowance.as_ref().is_some_and(|it| it.target == *release);
-            (leads_there && running.iter().any(|version| version < given_up)).then_some((run, given_up))
+            let rolled_back = run.gave_up.as_ref().or(is_undone.then_some(&run.to))?;
+            let is_on_upgrade_path =
+                rolled_back == release || run.allowance.as_ref().is_some_and(|it| it.target == *release);
+            (is_on_upgrade_path && running.iter().any(|version| version < rolled_back)).then_some((run, rolled_back))
         })
     }
 
     /// Returns a run that installed the current release and a regression that its follow-ups have found, if there is one.
     #[must_use]
     pub fn worse_since_upgrade(&self) -> Option<(&PastRun, &str)> {
-        let is_way_back = |run: &PastRun| run.goal == Goal::Restore && run.gave_up.is_some() && run.has_committed();
-        let upgrades = || self.0.iter().rev().take_while(|run| !is_way_back(run)).filter(|run| run.has_changed_k3s());
-        let present = &upgrades().next()?.to;
-        upgrades().filter(|run| run.to == *present).find_map(|run| Some((run, run.worse().next()?)))
+        let is_manual_rollback =
+            |run: &PastRun| run.goal == Goal::Restore && run.gave_up.is_some() && run.has_committed();
+        let upgrades =
+            || self.0.iter().rev().take_while(|run| !is_manual_rollback(run)).filter(|run| run.has_changed_k3s());
+        let current_release = &upgrades().next()?.to;
+        upgrades().filter(|run| run.to == *current_release).find_map(|run| Some((run, run.worse().next()?)))
     }
 
     /// The last upgrade and why it failed, if it was the policy's attempt to upgrade to this release.

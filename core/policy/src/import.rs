@@ -15,13 +15,13 @@ const USUAL_SERVERS: [&str; 3] = [
 ];
 
 /// The fields of a Plan that have an equivalent in the policy, or that get their own note.
-const CARRIED: &str = "version channel concurrency cordon nodeSelector upgrade.image drain.timeout \
+const CONVERTED_FIELDS: &str = "version channel concurrency cordon nodeSelector upgrade.image drain.timeout \
     window.days window.startTime window.endTime window.timeZone";
 /// The fields that only control how the Plan's Job runs.
-const OF_THE_JOB: &str = "serviceAccountName tolerations imagePullSecrets jobActiveDeadlineSecs priorityClassName exclusive \
+const JOB_FIELDS: &str = "serviceAccountName tolerations imagePullSecrets jobActiveDeadlineSecs priorityClassName exclusive \
     upgrade.securityContext";
 /// What the policy offers instead of each field that it does not support.
-const INSTEAD: [(&str, &str); 9] = [
+const ALTERNATIVES: [(&str, &str); 9] = [
     ("postCompleteDelay", "To monitor each node for that long before the next, set `soak`."),
     ("postCompleteLabels", "Belay sets no labels; a hook can."),
     (
@@ -80,13 +80,23 @@ impl SucPlan {
     /// Whether this Plan upgrades K3s rather than something else, such as the operating system.
     #[must_use]
     pub fn upgrades_k3s(&self) -> bool {
-        self.image().0.ends_with("k3s-upgrade")
+        self.image_name().ends_with("k3s-upgrade")
     }
 
     /// The nodes on which a Job of this Plan has started and not yet finished.
     #[must_use]
     pub fn at_work_on(&self) -> Vec<String> {
         self.texts("/status/applying")
+    }
+
+    fn image_name(&self) -> &str {
+        let (name, _) = self.image();
+        name
+    }
+
+    fn image_tag(&self) -> Option<&str> {
+        let (_, tag) = self.image();
+        tag
     }
 
     /// The image without registry and digest, and its tag.
@@ -100,7 +110,8 @@ impl SucPlan {
 
     /// In SUC, the image tag takes precedence over `version`, and `version` over `channel`.
     fn wanted(&self) -> Option<Wanted> {
-        Wanted::read(self.image().1.or_else(|| self.text("/spec/version")).or_else(|| Some(self.channel()?.1))?).ok()
+        let channel_name = || self.channel().map(|(_, name)| name);
+        Wanted::read(self.image_tag().or_else(|| self.text("/spec/version")).or_else(channel_name)?).ok()
     }
 
     /// The release that this Plan names, unless it follows a channel.
@@ -147,7 +158,9 @@ impl SucPlan {
         let only_waits = self.text("/spec/prepare/args/0") == Some("prepare")
             && keys_of("prepare.").iter().all(|key| is_among(key, "prepare.args prepare.image"));
         dropped.retain(|key| {
-            !(is_among(key, CARRIED) || is_among(key, "upgrade drain window") || key == "prepare" && only_waits)
+            !(is_among(key, CONVERTED_FIELDS)
+                || is_among(key, "upgrade drain window")
+                || key == "prepare" && only_waits)
         });
         dropped
     }
@@ -209,7 +222,7 @@ pub fn import_plans(all: &[SucPlan], nodes: &[String]) -> Result<Imported, Strin
     }
     let is_release = |tag: &str| matches!(Wanted::read(tag), Ok(Wanted::Release(_) | Wanted::Patch(_)));
     if let Some((plan, tag)) =
-        plans.iter().find_map(|plan| Some((plan, plan.image().1.filter(|tag| !is_release(tag))?)))
+        plans.iter().find_map(|plan| Some((plan, plan.image_tag().filter(|tag| !is_release(tag))?)))
     {
         return Err(format!(
             "{plan} installs whatever its image has under the tag {tag}, which is not a release. Remove the tag, so \
@@ -227,13 +240,15 @@ pub fn import_plans(all: &[SucPlan], nodes: &[String]) -> Result<Imported, Strin
     match wanted {
         Wanted::Release(tag) | Wanted::Patch(tag) => spec.version = Some(tag.tag()),
         Wanted::Channel(name) => {
-            (spec.channel, spec.minimum_age) = (Some(name), Some("7d".to_owned()));
+            spec.channel = Some(name);
+            spec.minimum_age = Some("7d".to_owned());
             notes
                 .push("The Plans installed each release immediately. The policy waits 7 days (minimumAge).".to_owned());
-            let own_server = first.channel().filter(|(server, _)| !USUAL_SERVERS.contains(server));
-            notes.extend(own_server.map(|(server, _)| {
-                format!("To keep your channel server, add to /etc/default/belay: BELAY_CHANNELS={server}")
-            }));
+            if let Some((server, _)) = first.channel()
+                && !USUAL_SERVERS.contains(&server)
+            {
+                notes.push(format!("To keep your channel server, add to /etc/default/belay: BELAY_CHANNELS={server}"));
+            }
         }
     }
     notes.extend(differences(&plans, spec.window.as_ref(), nodes));
@@ -246,11 +261,12 @@ pub fn import_plans(all: &[SucPlan], nodes: &[String]) -> Result<Imported, Strin
     Ok(Imported { spec, notes })
 }
 
+/// Returns one note for each way in which the policy behaves differently from the Plans.
 fn differences(plans: &[&SucPlan], window: Option<&WindowSpec>, nodes: &[String]) -> Vec<String> {
     let mut notes = Vec::new();
     for plan in plans {
         let named = [
-            ("the tag of its image", plan.image().1),
+            ("the tag of its image", plan.image_tag()),
             ("spec.version", plan.text("/spec/version")),
             ("spec.channel", plan.text("/spec/channel")),
         ];
@@ -267,23 +283,23 @@ fn differences(plans: &[&SucPlan], window: Option<&WindowSpec>, nodes: &[String]
         if plan.body.pointer("/spec/concurrency").and_then(Value::as_u64).is_some_and(|nodes| nodes > 1) {
             notes.push(format!("{plan} upgraded several nodes at once. This policy upgrades one at a time."));
         }
-        let (of_job, dropped): (Vec<String>, Vec<String>) =
-            plan.dropped_keys().into_iter().partition(|key| is_among(key, OF_THE_JOB));
-        if !of_job.is_empty() {
+        let (job_fields, dropped): (Vec<String>, Vec<String>) =
+            plan.dropped_keys().into_iter().partition(|key| is_among(key, JOB_FIELDS));
+        if !job_fields.is_empty() {
             notes.push(format!(
                 "{plan} has {} for its Jobs. A policy runs no Jobs and ignores taints.",
-                of_job.join(", ")
+                job_fields.join(", ")
             ));
         }
         if plan.has("/spec/drain") && plan.drain_time() != plans.iter().filter_map(|it| it.drain_time()).max() {
             notes.push(format!("{plan} had a different drain.timeout. A policy has one for all nodes."));
         }
         notes.extend(dropped.iter().map(|key| {
-            let cure = INSTEAD
+            let alternative = ALTERNATIVES
                 .iter()
                 .find(|(keys, _)| is_among(key, keys))
-                .map_or("Belay does not know this field.", |(_, cure)| cure);
-            format!("{plan} has spec.{key}, which a policy does not support. {cure}")
+                .map_or("Belay does not know this field.", |(_, alternative)| alternative);
+            format!("{plan} has spec.{key}, which a policy does not support. {alternative}")
         }));
         // After Belay has taken over, every node has this label.
         if plans.iter().any(|plan| plan.held_back != plan.nodes) {
@@ -312,6 +328,7 @@ fn differences(plans: &[&SucPlan], window: Option<&WindowSpec>, nodes: &[String]
     notes
 }
 
+/// Whether `key` is one of the space-separated words of `list`.
 fn is_among(key: &str, list: &str) -> bool {
     list.split(' ').any(|known| known == key)
 }

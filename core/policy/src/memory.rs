@@ -111,6 +111,7 @@ pub struct OpenRehearsal {
 }
 
 impl OpenRehearsal {
+    /// Whether this rehearsal is recent enough to prevent another one of `release`.
     #[must_use]
     pub fn holds_back(&self, release: &K3sVersion, now: Timestamp) -> bool {
         self.release == *release && now.duration_since(self.at).abs() < SignedDuration::from_hours(12)
@@ -138,6 +139,7 @@ impl Memory {
         *self.first_seen.entry(key).or_insert(now)
     }
 
+    /// Records the outcome of a reconciliation.
     pub fn note_pass(&mut self, status: PolicyStatus, at: Timestamp) {
         let same = self.last_pass.as_ref().filter(|last| last.status.state == status.state);
         self.last_pass = Some(Pass { at, since: same.map_or(at, |last| last.since), status });
@@ -155,10 +157,11 @@ impl Memory {
     #[must_use]
     pub fn news(&self) -> Option<&PolicyStatus> {
         let now = &self.last_pass.as_ref()?.status;
-        let is_told = self.told.as_ref().is_some_and(|told| {
+        let was_notified = self.told.as_ref().is_some_and(|told| {
             (told.state, &told.release, &told.run, &told.newer_plan)
                 == (now.state, &now.release, &now.run, &now.newer_plan)
         });
-        (!is_told && !matches!(now.state, State::Due | State::Running) && !self.is_in_short_outage()).then_some(now)
+        (!was_notified && !matches!(now.state, State::Due | State::Running) && !self.is_in_short_outage())
+            .then_some(now)
     }
 }

@@ -70,8 +70,8 @@ impl UpgradePolicy {
         let duration =
             |key, text: Option<&str>| text.map(read_duration).transpose().map_err(|why| Field::Spec(key).wrong(why));
         let backups = spec.backups.as_ref().map(RegularBackups::of_spec).transpose()?;
-        let upgrades = backups.is_none() || spec.channel.is_some() || spec.version.is_some();
-        let wanted = upgrades.then(|| read_wanted(spec)).transpose()?;
+        let wants_upgrades = backups.is_none() || spec.channel.is_some() || spec.version.is_some();
+        let wanted = wants_upgrades.then(|| read_wanted(spec)).transpose()?;
         if spec.backup_to.as_ref().is_some_and(|path| !path.starts_with('/')) {
             return Err(Field::Spec("backupTo").wrong("specify an absolute path, such as /mnt/backup"));
         }
@@ -89,7 +89,8 @@ impl UpgradePolicy {
             freezes: spec.freeze.iter().enumerate().map(freeze).collect::<Result<_, _>>()?,
             zone: read_zone(spec, zones)?,
         };
-        let (reboot, update) = (spec.reboot.unwrap_or(false), spec.update.unwrap_or(false));
+        let reboot = spec.reboot.unwrap_or(false);
+        let update = spec.update.unwrap_or(false);
         if update && !reboot {
             return Err(Field::Spec("update").wrong("a system update may need a reboot; add `reboot: true`"));
         }
@@ -100,7 +101,7 @@ impl UpgradePolicy {
             backups,
             schedule,
             approval: spec.approval.unwrap_or(false),
-            without: each_of(&spec.without).filter(|name| !name.is_empty()).map(str::to_lowercase).collect(),
+            without: split_at_commas(&spec.without).filter(|name| !name.is_empty()).map(str::to_lowercase).collect(),
             accept: spec.accept.clone(),
             soak: duration("soak", spec.soak.as_deref())?,
             drain: drain.map_err(|_| Field::Spec("drain").wrong(DRAIN_FORM))?.filter(|time| *time != Span::ZERO),
@@ -153,7 +154,7 @@ impl UpgradePolicy {
 }
 
 /// Without brackets, YAML reads `sat, sun` as a single string.
-fn each_of(texts: &[String]) -> impl Iterator<Item = &str> {
+fn split_at_commas(texts: &[String]) -> impl Iterator<Item = &str> {
     texts.iter().flat_map(|text| text.split(',')).map(str::trim)
 }
 
@@ -197,21 +198,26 @@ fn read_window(spec: &WindowSpec) -> Result<Window, WrongField> {
     let days = match &spec.days {
         None => Ok(whole_week()),
         Some(days) if days.is_empty() => Err("the window never opens; specify days such as [sat, sun]".to_owned()),
-        Some(days) => each_of(days).map(read_weekday).collect(),
+        Some(days) => split_at_commas(days).map(read_weekday).collect(),
     };
     let days = days.map_err(|why| Field::Window("days").wrong(why))?;
     let start = read_time(&spec.start_time).map_err(|why| Field::Window("startTime").wrong(why))?;
-    let (end_field, ends_with_day) = (Field::Window("endTime"), spec.end_time.trim() == "24:00");
-    let end =
-        if ends_with_day { Time::midnight() } else { read_time(&spec.end_time).map_err(|why| end_field.wrong(why))? };
-    let apart = start.duration_until(end).as_secs().unsigned_abs();
+    let end_field = Field::Window("endTime");
+    let ends_at_midnight = spec.end_time.trim() == "24:00";
+    let end = if ends_at_midnight {
+        Time::midnight()
+    } else {
+        read_time(&spec.end_time).map_err(|why| end_field.wrong(why))?
+    };
+    let seconds_between = start.duration_until(end).as_secs().unsigned_abs();
     let period = PASS_PERIOD.as_seconds();
     let since_midnight = Time::midnight().duration_until(start).as_secs().unsigned_abs();
-    let until_first_pass = since_midnight.next_multiple_of(period) - since_midnight;
-    match if end < start || ends_with_day { DAY - apart } else { apart } {
+    let until_first_reconciliation = since_midnight.next_multiple_of(period) - since_midnight;
+    let window_seconds = if end < start || ends_at_midnight { DAY - seconds_between } else { seconds_between };
+    match window_seconds {
         0 => Err(end_field
             .wrong("the window never opens, because it ends when it starts; a full day is \"00:00\" to \"24:00\"")),
-        seconds if seconds < until_first_pass + period => Err(end_field.wrong(
+        seconds if seconds < until_first_reconciliation + period => Err(end_field.wrong(
             "Belay reconciles every 15 minutes, so the window must cover a full quarter hour such as 02:00 to 02:15",
         )),
         _ => Ok(Window { days, start, end }),

@@ -1,3 +1,5 @@
+//! Plans that wait for a user's approval, and the approvals.
+
 use belay_checks::Releases;
 use belay_facts::{Digest, K3sVersion};
 use belay_plan::{NodePlan, Plan};

@@ -38,16 +38,19 @@ impl Memory {
     /// An attempt logs in to every node, so reconciliations make only one per hour.
     #[must_use]
     pub fn is_reboot_due(&self, situation: &Situation) -> bool {
-        let is_fresh =
+        let is_recent =
             |last: &RebootAttempt| situation.now.duration_since(last.at).abs() < SignedDuration::from_mins(55);
-        situation.may_reboot().is_some() && !self.reboot.as_ref().is_some_and(is_fresh)
+        situation.may_reboot().is_some() && !self.reboot.as_ref().is_some_and(is_recent)
     }
 
     /// Returns the status of a failed reboot, unless the upgrade status has something of its own to report.
     #[must_use]
     pub fn with_failed_reboot(&self, status: PolicyStatus, situation: Option<&Situation>) -> PolicyStatus {
-        let shows =
-            matches!(status.state, State::UpToDate | State::Waiting) && situation.is_some_and(|it| it.policy.reboot);
-        self.reboot.as_ref().and_then(|last| last.failure.clone()).filter(|_| shows).unwrap_or(status)
+        let has_nothing_to_report = matches!(status.state, State::UpToDate | State::Waiting);
+        let wants_reboots = situation.is_some_and(|it| it.policy.reboot);
+        match self.reboot.as_ref().and_then(|last| last.failure.as_ref()) {
+            Some(failure) if has_nothing_to_report && wants_reboots => failure.clone(),
+            _ => status,
+        }
     }
 }

@@ -1,3 +1,5 @@
+//! The status of the policy that a reconciliation reports to users.
+
 use belay_checks::{Obstacle, Schedule};
 use belay_facts::{ErrorCode, K3sVersion};
 use jiff::Timestamp;

@@ -42,9 +42,9 @@ impl UpgradePolicyStatus {
     /// The status for this generation of the object. It equals `before` if nothing has changed.
     #[must_use]
     pub fn new(policy: &PolicyStatus, generation: i64, before: Option<&Self>, now: Timestamp) -> Self {
-        let condition = |kind: &str, holds: bool| {
-            let status = if holds { "True" } else { "False" };
-            let same =
+        let condition = |kind: &str, is_true: bool| {
+            let status = if is_true { "True" } else { "False" };
+            let unchanged_condition =
                 before.into_iter().flat_map(|it| &it.conditions).find(|it| it.r#type == kind && it.status == status);
             Condition {
                 r#type: kind.to_owned(),
@@ -52,16 +52,18 @@ impl UpgradePolicyStatus {
                 reason: format!("{:?}", policy.state),
                 message: policy.next.iter().fold(policy.says.clone(), |text, next| format!("{text}; {next}")),
                 observed_generation: generation,
-                last_transition_time: same
-                    .map_or_else(|| format!("{now:.0}"), |same| same.last_transition_time.clone()),
+                last_transition_time: unchanged_condition.map_or_else(
+                    || format!("{now:.0}"),
+                    |unchanged_condition| unchanged_condition.last_transition_time.clone(),
+                ),
             }
         };
-        let unusual = match policy.state {
+        let extra_condition = match policy.state {
             State::Due | State::Running => Some("Reconciling"),
             state => state.is_stalled().then_some("Stalled"),
         };
-        let mut conditions = vec![condition("Ready", unusual.is_none())];
-        conditions.extend(unusual.map(|kind| condition(kind, true)));
+        let mut conditions = vec![condition("Ready", extra_condition.is_none())];
+        conditions.extend(extra_condition.map(|kind| condition(kind, true)));
         Self {
             observed_generation: generation,
             conditions,

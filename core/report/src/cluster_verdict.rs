@@ -13,19 +13,20 @@ pub(crate) fn headline(report: &Report) -> String {
     let Some(worst) = report.worst_node() else { return String::new() };
     let others = report.nodes.iter().filter(|node| node.has_trouble() && node.node != worst.node);
     let others: Vec<String> = others.map(|node| format!("{} ({})", node.node, node.result_name())).collect();
-    let stopped = report.nodes.iter().filter(|node| ended_after_stop(node) && node.node != worst.node);
-    let stopped: Vec<String> = stopped.map(|node| node.node.clone()).collect();
+    let unverified = report.nodes.iter().filter(|node| ended_after_stop(node) && node.node != worst.node);
+    let unverified: Vec<String> = unverified.map(|node| node.node.clone()).collect();
     let sentences = [
         outcome(report, worst),
         (!others.is_empty()).then(|| format!("Also affected: {}.", names(&others))),
-        (!stopped.is_empty())
-            .then(|| format!("Belay has not verified that K3s is ready again on {}.", names(&stopped))),
+        (!unverified.is_empty())
+            .then(|| format!("Belay has not verified that K3s is ready again on {}.", names(&unverified))),
         Some(if report.goal == Goal::Reboot { reboot_verdict::tally(report) } else { tally(report) }),
         (!report.without.is_empty()).then(|| format!("Left out: {}.", names(&report.without))),
     ];
     sentences.into_iter().flatten().collect::<Vec<_>>().join(" ")
 }
 
+/// A sentence about the node with the worst result. `None` after a successful reboot, for which the tally is enough.
 fn outcome(report: &Report, worst: &NodeReport) -> Option<String> {
     let operation = operation(worst);
     Some(match worst.state() {
@@ -45,6 +46,7 @@ fn outcome(report: &Report, worst: &NodeReport) -> Option<String> {
     })
 }
 
+/// A sentence about how many nodes run the target version.
 fn tally(report: &Report) -> String {
     let nodes = &report.nodes;
     let done = nodes.iter().filter(|node| node.state() == Some(EndState::Committed)).count();
@@ -68,23 +70,29 @@ pub(crate) fn next(report: &Report) -> Vec<String> {
     let rest = next_for_worst_node(report).into_iter().filter(|line| line != VERIFY_K3S);
     // An unfinished run must be resumed first.
     let must_verify = report.end.is_some() && report.nodes.iter().any(ended_after_stop);
-    must_verify.then(|| VERIFY_K3S.to_owned()).into_iter().chain(rest).collect()
+    let mut next = Vec::new();
+    if must_verify {
+        next.push(VERIFY_K3S.to_owned());
+    }
+    next.extend(rest);
+    next
 }
 
 fn next_for_worst_node(report: &Report) -> Vec<String> {
     let Some(worst) = report.worst_node() else { return Vec::new() };
-    let completed = |next| on_same_nodes(&report.nodes, report.ssh.as_ref(), &report.without, next);
+    let with_node_options = |next| on_same_nodes(&report.nodes, report.ssh.as_ref(), &report.without, next);
     if !report.is_halted() || report.goal == Goal::Reboot {
-        return completed(next_for_node(worst));
+        return with_node_options(next_for_node(worst));
     }
     let command = match &worst.restore {
         Some(source) => format!("belay rollback {}", source.run),
         None => format!("belay upgrade --to {}", report.to),
     };
     let turn = worst.turn.as_ref();
-    let when = if turn.is_some_and(|turn| turn.asked || turn.halted.is_some()) { "" } else { "fix the cause, then " };
+    let was_stopped_on_purpose = turn.is_some_and(|turn| turn.asked || turn.halted.is_some());
+    let when = if was_stopped_on_purpose { "" } else { "fix the cause, then " };
     let hint = turn.and_then(|turn| turn.fault.as_ref()?.hint.clone());
-    let go_on = format!("{when}continue, {BEFORE_COMMAND}{}", completed(vec![command]).concat());
-    let log = where_to_look(worst).filter(|_| !when.is_empty());
-    [next_for_sites(worst), hint, log, Some(go_on)].into_iter().flatten().collect()
+    let continue_step = format!("{when}continue, {BEFORE_COMMAND}{}", with_node_options(vec![command]).concat());
+    let log = if was_stopped_on_purpose { None } else { where_to_look(worst) };
+    [next_for_sites(worst), hint, log, Some(continue_step)].into_iter().flatten().collect()
 }

@@ -11,13 +11,17 @@ use crate::proof::level_words;
 /// Whether objects were lost, and where they are.
 #[must_use]
 pub fn data_impact(report: &Report) -> String {
-    let Some(vanished) = report.vanished.as_ref().and_then(Vanished::sentence) else { return of_datastore(report) };
+    let Some(vanished) = report.vanished.as_ref().and_then(Vanished::sentence) else { return datastore_impact(report) };
     let has_discarded = |lost: &Lost| !lost.complete || lost.unlisted > 0 || lost.by(Author::User).next().is_some();
-    if report.lost().is_some_and(has_discarded) { format!("{vanished}. {}", of_datastore(report)) } else { vanished }
+    if report.lost().is_some_and(has_discarded) {
+        format!("{vanished}. {}", datastore_impact(report))
+    } else {
+        vanished
+    }
 }
 
 /// What Belay itself has done to the datastore.
-fn of_datastore(report: &Report) -> String {
+fn datastore_impact(report: &Report) -> String {
     let untouched = match report.vanished {
         Some(_) => "Nothing was lost",
         None => "The datastore was kept; its objects were not compared",
@@ -27,16 +31,18 @@ fn of_datastore(report: &Report) -> String {
         return lost.given_up_sentence().unwrap_or_else(|| discarded(lost));
     }
     let replaces_data = |kind| matches!(kind, Some(StepKind::PutBack | StepKind::Restore | StepKind::ExchangeRows));
-    let exchanges = || report.steps().filter(|step| replaces_data(step.kind) && step.state != StepOutcome::NotReached);
+    let data_replacements =
+        || report.steps().filter(|step| replaces_data(step.kind) && step.state != StepOutcome::NotReached);
+    // `all` is also true if no step has tried to replace the data.
     match report.state() {
         _ if report.goal == Goal::Backup => backup_data(first),
         Some(EndState::Unchanged) if !report.is_halted() => "Unchanged".to_owned(),
         Some(EndState::Unchanged) => untouched.to_owned(),
-        Some(EndState::Committed | EndState::Restored) if exchanges().all(was_refused) => untouched.to_owned(),
+        Some(EndState::Committed | EndState::Restored) if data_replacements().all(was_refused) => untouched.to_owned(),
         Some(EndState::Committed | EndState::Restored) => {
             "The earlier datastore was restored; the discarded writes are not known".to_owned()
         }
-        _ if exchanges().all(was_refused) => unfinished(first),
+        _ if data_replacements().all(was_refused) => unfinished(first),
         _ => format!("The datastore was being restored; Belay has deleted neither version{}", backup_note(first)),
     }
 }
@@ -73,7 +79,7 @@ fn unfinished(report: &NodeReport) -> String {
 }
 
 fn backup_note(report: &NodeReport) -> String {
-    report.receipt.as_ref().map_or_else(String::new, |_| ". A verified backup exists".to_owned())
+    if report.receipt.is_some() { ". A verified backup exists".to_owned() } else { String::new() }
 }
 
 /// The writes that an automatic rollback has discarded.

@@ -122,8 +122,11 @@ impl Report {
     /// Adds the information from the facts before and after the run. `rehearsal` is the result of a run on a clone.
     #[must_use]
     pub fn with_facts(mut self, before: Option<&Facts>, after: Option<&Facts>, rehearsal: Option<Rehearsal>) -> Self {
-        let rehearsed = before.filter(|_| self.goal == Goal::Upgrade).and_then(|facts| facts.rehearsal_of(&self.to));
-        self.rehearsed_start = rehearsed.and_then(|past| Some(Span::millis(past.new.as_ref()?.ready_ms)));
+        let earlier_rehearsal = match before {
+            Some(facts) if self.goal == Goal::Upgrade => facts.rehearsal_of(&self.to),
+            _ => None,
+        };
+        self.rehearsed_start = earlier_rehearsal.and_then(|past| Some(Span::millis(past.new.as_ref()?.ready_ms)));
         self.add_ons = left_open::add_ons(after);
         self.disturbed = disturbed::disturbed(before, after);
         self.facts = facts::compare(before, after);
@@ -136,10 +139,14 @@ impl Report {
         if self.goal.is_on_clone() {
             self.exit_code = rehearsal.as_ref().map(|result| u8::from(result.outcome != RehearsalOutcome::Held));
             (self.verdict, self.next) = verdict_and_next(rehearsal.as_ref());
-            if let Some((verdict, next)) = would_roll_back(&self).filter(|_| self.exit_code == Some(0)) {
-                (self.verdict, self.next, self.exit_code) = (verdict, next, Some(1));
+            let has_passed = self.exit_code == Some(0);
+            if has_passed && let Some((verdict, next)) = would_roll_back(&self) {
+                self.verdict = verdict;
+                self.next = next;
+                self.exit_code = Some(1);
             }
-            (self.headline, self.cause) = (self.verdict.clone(), None);
+            self.headline.clone_from(&self.verdict);
+            self.cause = None;
         }
         Self { rehearsal, ..self }
     }
@@ -163,9 +170,10 @@ impl Report {
     /// all versions write them in the same form.
     #[must_use]
     pub fn with_later_version(mut self, belay: &str, what: &str, next: &str) -> Self {
-        let own = env!("CARGO_PKG_VERSION");
+        let this_version = env!("CARGO_PKG_VERSION");
         self.later = Some(LaterReport { belay: belay.to_owned(), what: what.to_owned() });
-        let why = format!("Belay {belay} has continued this run. This version, {own}, does not support {what}.");
+        let why =
+            format!("Belay {belay} has continued this run. This version, {this_version}, does not support {what}.");
         if self.end.is_none() {
             self.next = vec![next.to_owned()];
         }
@@ -207,9 +215,10 @@ impl Report {
     /// The only node, if the run touches only a single server.
     #[must_use]
     pub fn single_server(&self) -> Option<&NodeReport> {
-        self.nodes.first().filter(|_| self.is_single_server)
+        if self.is_single_server { self.nodes.first() } else { None }
     }
 
+    /// Whether a server of the run shares its datastore with other servers, or has an external one.
     #[must_use]
     pub fn has_several_servers(&self) -> bool {
         self.nodes.iter().any(|node| node.way_back.class.is_of_member())

@@ -47,11 +47,11 @@ pub(crate) fn next_for_node(report: &NodeReport) -> Vec<String> {
         next.insert(0, VERIFY_K3S.to_owned());
     }
     next.extend(next_for_external_datastore(report));
-    if let Some(look) = next_for_sites(report) {
+    if let Some(route_advice) = next_for_sites(report) {
         if report.turn.as_ref().is_some_and(|turn| turn.asked) {
             next.clear();
         }
-        next.insert(0, look);
+        next.insert(0, route_advice);
     }
     next
 }
@@ -60,11 +60,13 @@ pub(crate) fn next_for_node(report: &NodeReport) -> Vec<String> {
 fn next_for_external_datastore(report: &NodeReport) -> Option<String> {
     if let Some(path) = snapshot_of_external_etcd(report) {
         let commands = etcd_restore_commands(&format!("{path}/{}", DatastoreKind::ExternalEtcd.stored_name()));
-        let is_of_use = matches!(report.state(), Some(EndState::Committed | EndState::NeedsHuman));
-        return is_of_use.then(|| format!("if you ever need the backup: {commands}."));
+        let may_need_backup = matches!(report.state(), Some(EndState::Committed | EndState::NeedsHuman));
+        return may_need_backup.then(|| format!("if you ever need the backup: {commands}."));
     }
-    let table = report.steps.iter().find_map(StepReport::proof_of::<ExchangeRows>).map(|proof| proof.before);
-    let table = table.filter(|_| report.state() == Some(EndState::Committed))?;
+    if report.state() != Some(EndState::Committed) {
+        return None;
+    }
+    let table = report.steps.iter().find_map(StepReport::proof_of::<ExchangeRows>)?.before;
     Some(format!("when the cluster is healthy, drop the table with the replaced rows: `DROP TABLE {table};`"))
 }
 
@@ -74,7 +76,10 @@ fn snapshot_of_external_etcd(report: &NodeReport) -> Option<&str> {
 
 /// What to do about a route that is still down after the rollback.
 pub(crate) fn next_for_sites(report: &NodeReport) -> Option<String> {
-    let site = unavailable_routes(report).into_iter().next().filter(|_| report.state() == Some(EndState::Restored))?;
+    if report.state() != Some(EndState::Restored) {
+        return None;
+    }
+    let site = unavailable_routes(report).into_iter().next()?;
     Some(format!("find out why {site} is down. Start with `k3s kubectl get pods -A`"))
 }
 
@@ -109,15 +114,15 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
         EndState::Committed if report.way_back.class == RollbackMode::Aside => {
             // The datastore that K3s created after losing its data is not worth restoring, and may not know all servers.
             let is_lost = report.lost.as_ref().is_some_and(|lost| lost.present_lost);
-            let back = report
-                .receipt
-                .as_ref()
-                .filter(|_| !is_lost)
-                .map(|_| format!(" To undo this restore: `belay restore {}`", report.run));
-            vec![format!("{NOTHING_TO_DO}{}", back.unwrap_or_default())]
+            let undo_hint = if report.receipt.is_some() && !is_lost {
+                format!(" To undo this restore: `belay restore {}`", report.run)
+            } else {
+                String::new()
+            };
+            vec![format!("{NOTHING_TO_DO}{undo_hint}")]
         }
         // Only `belay rollback` itself can tell whether several servers can still be rolled back.
-        EndState::Committed if report.left_open.is_empty() && (report.way_back.class == RollbackMode::Keep || report.way_back.class == RollbackMode::Binary && report.goal == Goal::Upgrade) => {
+        EndState::Committed if report.left_open.is_empty() && can_roll_back_later(report) => {
             vec![format!("{NOTHING_TO_DO} To preview a rollback: `belay rollback {run}`")]
         }
         EndState::Committed => vec![NOTHING_TO_DO.to_owned()],
@@ -158,6 +163,12 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
     }
 }
 
+/// Whether the run is known to have kept what a manual rollback needs.
+fn can_roll_back_later(report: &NodeReport) -> bool {
+    let mode = report.way_back.class;
+    mode == RollbackMode::Keep || (mode == RollbackMode::Binary && report.goal == Goal::Upgrade)
+}
+
 /// How to read K3s' log for the time of the run, if the run has stopped K3s. The pattern matches every unit name that K3s' installer
 /// uses.
 pub(crate) fn where_to_look(report: &NodeReport) -> Option<String> {
@@ -195,7 +206,7 @@ fn repair(report: &NodeReport) -> Vec<String> {
         None => format!("or end the run, so that others can start: `belay abandon {run}`"),
     });
     next.push(format!("K3s may be down on {node}. Read its log there: `journalctl -u 'k3s*'`"));
-    let kept: Vec<String> = report.steps.iter().filter_map(kept_for_way_back).collect();
+    let kept: Vec<String> = report.steps.iter().filter_map(file_needed_for_repair).collect();
     if !kept.is_empty() {
         next.push(format!("do not delete these until K3s is healthy: {}.", kept.join(", ")));
     }
@@ -204,14 +215,15 @@ fn repair(report: &NodeReport) -> Vec<String> {
 
 /// The run whose backup the user can restore: this one, or, if it made no backup, the one that it restored.
 fn backup_to_restore(report: &NodeReport) -> Option<&str> {
-    let own =
-        report.receipt.as_ref().filter(|_| snapshot_of_external_etcd(report).is_none()).map(|_| report.run.as_str());
-    own.or_else(|| report.restore.as_ref().map(|source| source.run.as_str()))
+    if report.receipt.is_some() && snapshot_of_external_etcd(report).is_none() {
+        return Some(report.run.as_str());
+    }
+    report.restore.as_ref().map(|source| source.run.as_str())
 }
 
 /// The path of a file that a step left on the node and that a repair may need: the backup, the rollback copy or the
 /// other binary.
-fn kept_for_way_back(step: &StepReport) -> Option<String> {
+fn file_needed_for_repair(step: &StepReport) -> Option<String> {
     let backup = step.proof_of::<ProveBackup>().map(|proof| proof.receipt.path);
     backup.or_else(|| Some(step.proof_of::<SaveRollbackCopy>()?.path)).or_else(|| Some(step.proof_of::<Swap>()?.slot))
 }
@@ -223,6 +235,6 @@ fn may_be_down(report: &NodeReport) -> bool {
         .steps
         .iter()
         .rfind(|step| matches!(step.kind, Some(Start | Stop)) && step.state != StepOutcome::NotReached);
-    let restored = report.turn.as_ref().is_some_and(|turn| turn.reached == Reached::Prepared);
-    !restored && last.is_some_and(|step| !(step.kind == Some(Start) && step.state == StepOutcome::Done))
+    let never_stopped_k3s = report.turn.as_ref().is_some_and(|turn| turn.reached == Reached::Prepared);
+    !never_stopped_k3s && last.is_some_and(|step| !(step.kind == Some(Start) && step.state == StepOutcome::Done))
 }

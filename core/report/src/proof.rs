@@ -1,3 +1,5 @@
+//! Turns the result of a step, which the journal calls its `proof`, into one line of text.
+
 use belay_facts::Span;
 use belay_steps::{Show, StepKind, stored};
 use serde_json::Value;

@@ -31,7 +31,7 @@ pub(crate) fn headline(report: &NodeReport) -> Option<String> {
     Some(match report.state()? {
         EndState::Committed => format!("{node} was {done}, and passed all health checks."),
         EndState::Unchanged => format!("The run ended early. {node} was {done}, and Belay did not stop K3s there."),
-        EndState::NeedsHuman if is_back(report) => {
+        EndState::NeedsHuman if has_finished_reboot(report) => {
             format!("{node} needs manual intervention. It was {done}, and is not healthy. Belay cannot undo that.")
         }
         EndState::NeedsHuman if step_of(report, StepKind::Reboot).is_some() => {
@@ -44,7 +44,7 @@ pub(crate) fn headline(report: &NodeReport) -> Option<String> {
     })
 }
 
-fn is_back(report: &NodeReport) -> bool {
+fn has_finished_reboot(report: &NodeReport) -> bool {
     step_of(report, StepKind::Reboot).is_some_and(|step| step.state == StepOutcome::Done)
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn next(report: &NodeReport) -> Option<Vec<String>> {
     let advice = match report.state() {
         None if step_of(report, StepKind::Reboot).is_some() => vec![format!("continue with `belay resume {run}`")],
         Some(EndState::Committed) => return Some(vec![NOTHING_TO_DO.to_owned()]),
-        Some(EndState::Unchanged) => vec![again(report)],
+        Some(EndState::Unchanged) => vec![retry_advice(report)],
         Some(EndState::NeedsHuman) => vec![
             format!("when {} is up again, rerun its health checks: `belay resume {run}`", report.node),
             format!("or end the run without them: `belay abandon {run}`"),
@@ -80,7 +80,7 @@ pub(crate) fn next(report: &NodeReport) -> Option<Vec<String>> {
 }
 
 /// How to continue after a run that has left nodes out.
-fn again(worst: &NodeReport) -> String {
+fn retry_advice(worst: &NodeReport) -> String {
     let is_at_fault = worst.turn.as_ref().is_some_and(|turn| turn.step.is_some() && turn.halted.is_none());
     format!("{}run the same `belay reboot` again.", if is_at_fault { "fix the cause, then " } else { "to continue, " })
 }

@@ -5,38 +5,45 @@ use belay_facts::{Rehearsal, RehearsalOutcome};
 use crate::wording::NOTHING_TO_DO;
 use crate::{Report, duration};
 
-/// The result in one or two sentences, and what to do next.
+/// Returns the verdict in one or two sentences, and the next steps for the user. `result` is `None` if the run was interrupted.
 pub(crate) fn verdict_and_next(result: Option<&Rehearsal>) -> (String, Vec<String>) {
-    use RehearsalOutcome::{Failed, Halted, Held, NotTried};
+    use RehearsalOutcome::{Failed, Halted, Held as Passed, NotTried};
     let Some(result) = result else {
         let verdict = "This run was interrupted, and has no result. The live K3s was not changed.";
         return (verdict.to_owned(), vec!["run the same command again.".to_owned()]);
     };
     let Rehearsal { run, to, .. } = result;
-    let why = result.refused.first().filter(|_| result.new.is_none()).unwrap_or(&result.why).trim_end_matches('.');
-    let again = "fix the cause, then run the same command again.".to_owned();
-    let (verdict, next) = match (result.outcome, result.drill) {
-        (Held, false) => (
+    // If the target release never became ready, the log line in which it rejected a flag explains the failure best.
+    let target_became_ready = result.new.is_some();
+    let why = match result.refused.first() {
+        Some(rejected_flag) if !target_became_ready => rejected_flag,
+        _ => &result.why,
+    };
+    let why = why.trim_end_matches('.');
+    let fix_and_retry = "fix the cause, then run the same command again.".to_owned();
+    let (verdict, next) = match result.outcome {
+        Passed if !result.drill => (
             "Rehearsal passed. A clone cannot test the kubelet, pods or DNS.".to_owned(),
             format!("upgrade with `belay upgrade --to {to}`"),
         ),
-        (Held, true) => (
+        Passed => (
             format!("Rollback drill passed. The rollback took {}.", duration(result.way_back.unwrap_or_default())),
             NOTHING_TO_DO.to_owned(),
         ),
-        (Failed, false) => (
+        Failed if !result.drill => (
             format!("Rehearsal failed: {why}."),
             format!("read the log of {to} with `belay logs {run}`. Fix the cause, then rehearse again."),
         ),
-        (Failed, true) => (format!("Rollback drill failed: {why}."), again),
-        (NotTried, false) => (format!("The upgrade could not be rehearsed: {why}."), again),
-        (NotTried, true) => (format!("The rollback drill could not run: {why}."), again),
-        (Halted, _) => ("The run was halted before it had a result.".to_owned(), NOTHING_TO_DO.to_owned()),
+        Failed => (format!("Rollback drill failed: {why}."), fix_and_retry),
+        NotTried if !result.drill => (format!("The upgrade could not be rehearsed: {why}."), fix_and_retry),
+        NotTried => (format!("The rollback drill could not run: {why}."), fix_and_retry),
+        Halted => ("The run was halted before it had a result.".to_owned(), NOTHING_TO_DO.to_owned()),
     };
     (verdict, vec![next])
 }
 
-/// The verdict and the next step of a rehearsal that passed, if the health check `posture` would roll the upgrade back.
+/// Returns a failing verdict and its next step if the target release weakens a security setting, and otherwise `None`. The rehearsal
+/// itself passes in that case, but in a real upgrade the health check `posture` would trigger a rollback.
 pub(crate) fn would_roll_back(report: &Report) -> Option<(String, Vec<String>)> {
     let comparison = &report.posture.first()?.comparison;
     let verdict = format!(

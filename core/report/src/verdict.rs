@@ -131,8 +131,8 @@ fn remaining_problem(report: &NodeReport) -> Option<String> {
             others => format!("{first} and {} are still down", count(others, "other route", "other routes")),
         });
     }
-    let back = report.steps.iter().filter(|step| step.back);
-    let impacts = back.filter_map(|step| Impact::deserialize(step.proof()?).ok());
+    let rollback_steps = report.steps.iter().filter(|step| step.back);
+    let impacts = rollback_steps.filter_map(|step| Impact::deserialize(step.proof()?).ok());
     let unfinished = impacts.filter_map(|impact| impact.unfinished.or(impact.routes_problem)).next_back();
     unfinished.or_else(|| Some(report.left_open.iter().find(|it| it.is_about_health())?.says.clone()))
 }
@@ -144,24 +144,27 @@ pub(crate) fn unavailable_routes(report: &NodeReport) -> Vec<String> {
 
 /// Why the run did not reach its goal, in sentences. `None` if it did.
 pub(crate) fn cause(report: &NodeReport) -> Option<String> {
-    let first = report.turn.as_ref().map(|turn| cause_of_turn(report, turn));
-    match (report.state(), first) {
+    let rollback_cause = report.turn.as_ref().map(|turn| cause_of_rollback(report, turn));
+    match (report.state(), rollback_cause) {
         (Some(EndState::Committed), _) => None,
-        (Some(EndState::NeedsHuman), first) => {
+        (Some(EndState::NeedsHuman), rollback_cause) => {
             // What is wrong now matters more than what started the rollback.
-            let last = last_failure(report);
-            Some(match first.filter(|first| *first != last && report.turn.as_ref().is_some_and(|turn| !turn.asked)) {
-                Some(first) => format!("{last} Reason for the rollback: {first}"),
-                None => last,
+            let last_cause = last_failure(report);
+            let was_automatic = report.turn.as_ref().is_some_and(|turn| !turn.asked);
+            Some(match rollback_cause {
+                Some(rollback_cause) if was_automatic && rollback_cause != last_cause => {
+                    format!("{last_cause} Reason for the rollback: {rollback_cause}")
+                }
+                _ => last_cause,
             })
         }
         (Some(EndState::Unchanged | EndState::Restored), None) if report.turn.is_none() => {
             Some(sentence(&capitalised(report.why())))
         }
-        (_, first) if report.fall.is_some() && report.state() == Some(EndState::Restored) => {
-            first.map(|first| format!("{first} {}", cause_of_fallback(report)))
+        (_, rollback_cause) if report.fall.is_some() && report.state() == Some(EndState::Restored) => {
+            rollback_cause.map(|rollback_cause| format!("{rollback_cause} {}", cause_of_fallback(report)))
         }
-        (_, first) => first,
+        (_, rollback_cause) => rollback_cause,
     }
 }
 
@@ -174,7 +177,7 @@ fn cause_of_fallback(report: &NodeReport) -> String {
     }
 }
 
-fn cause_of_turn(report: &NodeReport, turn: &TurnReport) -> String {
+fn cause_of_rollback(report: &NodeReport, turn: &TurnReport) -> String {
     if let Some(halted) = &turn.halted {
         return sentence(&format!("The run was {halted}"));
     }
@@ -212,7 +215,7 @@ pub fn step_failure(title: &str, message: &str) -> String {
     format!("Could not {}: {message}", uncapitalised(title))
 }
 
-fn says_of(gate: &GateReport) -> &str {
+fn gate_message(gate: &GateReport) -> &str {
     gate.answer.says.trim_end_matches('.')
 }
 
@@ -235,17 +238,17 @@ fn failure(step: &StepReport, gate: Option<&GateReport>, message: &str) -> Strin
         Verdict::Inconclusive => format!(", the health check \"{}\" timed out", gate.answer.name.title()),
         Verdict::Yes | Verdict::No => String::new(),
     };
-    let added = message.split_once(says_of(gate)).map_or("", |(_, rest)| rest.trim_start_matches(['.', ' ']));
+    let added = message.split_once(gate_message(gate)).map_or("", |(_, rest)| rest.trim_start_matches(['.', ' ']));
     sentence(format!("{when}{timed_out}: {} {added}", sentence(&gate.answer.says)).trim_end())
 }
 
 fn interrupted(report: &NodeReport) -> String {
     let last = report.steps.iter().rfind(|step| step.state != StepOutcome::NotReached);
-    let place = match last {
+    let position = match last {
         None => "before its first step".to_owned(),
         Some(step) if step.state == StepOutcome::Done => format!("after the step \"{}\"", step.title()),
         Some(step) => format!("at the step \"{}\"", step.title()),
     };
     let during = if report.turn.is_some() { ", during its rollback" } else { "" };
-    format!("{} was interrupted on {} {place}{during}. It is not finished.", operation(report), report.node)
+    format!("{} was interrupted on {} {position}{during}. It is not finished.", operation(report), report.node)
 }

@@ -49,7 +49,9 @@ pub struct RouteObjects {
 enum Author {
     /// The object is unchanged, or Belay cannot identify who changed it.
     Nobody,
+    /// The new K3s release, through one of its controllers or packaged manifests.
     Release,
+    /// A user or one of their tools.
     Owner(Excuse),
 }
 
@@ -104,12 +106,12 @@ impl Blame {
             let removal = temporary.or_else(|| then.publishers.iter().find_map(|name| self.excuse_setting(name)));
             return removal.map(|excuse| excuse.with_kind(ExcuseKind::Removed));
         }
-        let of_backends: Vec<Option<Excuse>> = then.backends.iter().map(|name| self.excuse(name)).collect();
-        let is_stopped =
-            then.backends == now.backends && of_backends.iter().all(|it| it.as_ref().is_some_and(Excuse::is_removal));
-        let of_backend = of_backends.into_iter().flatten().next();
-        if is_stopped && of_backend.is_some() {
-            return of_backend;
+        let backend_excuses: Vec<Option<Excuse>> = then.backends.iter().map(|name| self.excuse(name)).collect();
+        let are_backends_removed = then.backends == now.backends
+            && backend_excuses.iter().all(|it| it.as_ref().is_some_and(Excuse::is_removal));
+        let backend_excuse = backend_excuses.into_iter().flatten().next();
+        if are_backends_removed && backend_excuse.is_some() {
+            return backend_excuse;
         }
         // A Service that is exposed directly is its own backend.
         let is_direct = then.publishers.len() == 1 && then.backends.is_empty();
@@ -118,7 +120,7 @@ impl Blame {
             .union(&now.publishers)
             .filter(|name| !self.leads_to_release(name))
             .find_map(|name| self.excuse(name))
-            .or(of_backend)?;
+            .or(backend_excuse)?;
         Some(if is_direct { excuse } else { excuse.for_what_remains() })
     }
 
@@ -162,20 +164,22 @@ impl Blame {
             .map_or(Author::Nobody, Author::Owner)
     }
 
+    /// Returns the excuse of an object that this one uses, such as its Secret or the workload behind a Service.
     fn excuse_by_use(&self, name: &str, depth: u8) -> Option<Excuse> {
         let earlier = self.before.objects.get(name).into_iter().flat_map(|it| &it.uses);
         // The baseline has only the ConfigMaps and Secrets that were in use, so any other one would look new.
         let later = self.now.objects.get(name).into_iter().flat_map(|it| &it.uses).filter(|it| !is_configuration(it));
         let used: BTreeSet<&String> = earlier.chain(later).collect();
         let excuses: Vec<Option<Excuse>> = used.iter().map(|it| self.author(it, depth + 1).excuse()).collect();
-        let is_stopped =
+        let are_backends_removed =
             kind_of(name) == "Service" && excuses.iter().all(|it| it.as_ref().is_some_and(Excuse::is_removal));
         // Objects that a chart's hooks create do not refer to their Helm release.
         let is_of_chart = self.now.objects.get(name).is_some_and(|it| it.chart().is_some());
         let first = excuses.into_iter().flatten().find(|it| !(is_of_chart && it.is_written_by("helm")))?;
-        Some(if is_stopped { first } else { first.for_what_remains() })
+        Some(if are_backends_removed { first } else { first.for_what_remains() })
     }
 
+    /// Returns an excuse that the state of the pods points to: an earlier crash loop, a changed pull Secret, or a changed node.
     fn excuse_by_pods(&self, name: &str, depth: u8) -> Option<Excuse> {
         let before = self.before.pods.get(name)?;
         let now = self.now.pods.get(name)?;
@@ -206,6 +210,7 @@ impl Blame {
         self.before.kinds.get(kind_of(name)).is_some_and(|uid| self.now.kinds.get(kind_of(name)) == Some(uid))
     }
 
+    /// Who changed or deleted the object itself, without considering the objects that it uses.
     fn direct_author(&self, name: &str, depth: u8) -> Author {
         if !self.is_comparable(name) || depth >= MAX_DEPTH {
             return Author::Nobody;
@@ -225,11 +230,11 @@ impl Blame {
 
     /// Kubernetes does not record who deleted an object. K3s and its Helm jobs delete only what they have installed.
     fn author_of_deletion(&self, name: &str, before: &TrackedObject, depth: u8) -> Author {
-        let of_kind = |snapshot: &Snapshot| -> BTreeSet<String> {
+        let namespaces_with_kind = |snapshot: &Snapshot| -> BTreeSet<String> {
             snapshot.names_of_kind(kind_of(name)).map(|it| namespace_of(it).to_owned()).collect()
         };
-        let is_lost =
-            self.now.names_of_kind(kind_of(name)).next().is_none() && of_kind(&self.before).len() >= NAMESPACES_OF_LOSS;
+        let is_lost = self.now.names_of_kind(kind_of(name)).next().is_none()
+            && namespaces_with_kind(&self.before).len() >= NAMESPACES_OF_LOSS;
         let is_by_helm_job = before.chart().is_some_and(|chart| self.author(chart, depth + 1).excuse().is_none());
         if is_lost || is_by_helm_job || before.writers.iter().any(Writer::applies_packaged_manifest) {
             return Author::Release;
@@ -237,10 +242,11 @@ impl Blame {
         Author::Owner(Excuse::deleted(name))
     }
 
+    /// Who changed the object, according to its managed fields. A change by the release outweighs any change by the owner.
     fn author_of_writes(&self, name: &str, before: Option<&TrackedObject>, now: &TrackedObject, depth: u8) -> Author {
-        let is_stopped = now.replicas == Some(0) && before.is_none_or(|it| it.replicas != Some(0));
+        let was_scaled_to_zero = now.replicas == Some(0) && before.is_none_or(|it| it.replicas != Some(0));
         let is_creator = before.is_none() && now.writers.iter().filter(|it| !it.content.is_empty()).count() == 1;
-        let mut latest = None;
+        let mut latest_excuse = None;
         for writer in &now.writers {
             let earlier = before.and_then(|it| it.writers.iter().find(|it| it.manager == writer.manager));
             let has_written = earlier.is_none_or(|it| it.at != writer.at);
@@ -249,23 +255,23 @@ impl Blame {
                 && !writer.content.is_empty()
                 && earlier.is_none_or(|it| it.content != writer.content)
                 && before.is_none_or(|it| it.content != now.content);
-            if !(has_changed || has_written && is_stopped) {
+            if !(has_changed || has_written && was_scaled_to_zero) {
                 continue;
             }
             match (writer.role(now.source.as_deref()), &now.source) {
-                (WriterRole::Owner, _) => latest = Some(Excuse::written(name, writer, is_creator)),
+                (WriterRole::Owner, _) => latest_excuse = Some(Excuse::written(name, writer, is_creator)),
                 (WriterRole::FollowsSource, Some(source)) => match self.author_of_source(source, depth + 1) {
-                    Author::Owner(excuse) => latest = Some(excuse.for_what_remains()),
+                    Author::Owner(excuse) => latest_excuse = Some(excuse.for_what_remains()),
                     Author::Nobody | Author::Release => return Author::Release,
                 },
                 (WriterRole::Release, _) => return Author::Release,
                 (WriterRole::FollowsSource | WriterRole::Unknown, _) => {}
             }
         }
-        if is_stopped {
+        if was_scaled_to_zero {
             return Author::Owner(Excuse::scaled_to_zero(name));
         }
-        latest.or_else(|| unfinished_change(name, before?)).map_or(Author::Nobody, Author::Owner)
+        latest_excuse.or_else(|| unfinished_change(name, before?)).map_or(Author::Nobody, Author::Owner)
     }
 
     /// ServiceLB follows only the Service itself. A chart also follows its HelmChartConfig.

@@ -1,3 +1,5 @@
+//! Compares K3s before and after an upgrade: new kinds of errors in its log, and its latencies, error rates and memory usage.
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_facts::{K3sVersion, Span};
@@ -28,26 +30,32 @@ pub struct NewError {
 /// K3s also logs it, or if it stopped occurring within `start` of the first line.
 #[must_use]
 pub fn new_errors(log: &str, known: &BTreeSet<String>, start: Option<Span>) -> Vec<NewError> {
-    let mut found: BTreeMap<String, (u64, Option<Timestamp>)> = BTreeMap::new();
-    let (mut begin, mut now, mut end) = (None, None, None);
+    // For each kind of error: how often it occurred, and when it last did.
+    let mut occurrences: BTreeMap<String, (u64, Option<Timestamp>)> = BTreeMap::new();
+    let mut log_start = None;
+    let mut line_time = None;
+    let mut log_end = None;
     for line in log.lines() {
         // Lines in klog format have no full date, but the lines around them do.
-        now = logged_at(line).or(now);
-        (begin, end) = (begin.or(now), end.max(now));
+        line_time = logged_at(line).or(line_time);
+        log_start = log_start.or(line_time);
+        log_end = log_end.max(line_time);
         if let Some(kind) = error_kind(line).filter(|kind| !known.contains(kind)) {
-            let (count, last) = found.entry(kind).or_default();
+            let (count, last) = occurrences.entry(kind).or_default();
             *count += 1;
-            *last = now;
+            *last = line_time;
         }
     }
-    let is_late =
-        |last: Option<Timestamp>| last.zip(end).is_some_and(|(last, end)| end.duration_since(last) <= STILL_COMING);
-    let new = |(kind, (count, last))| NewError { kind, count, still_coming: count > 1 && is_late(last) };
-    let started =
-        begin.zip(start).and_then(|(begin, start): (Timestamp, Span)| begin.checked_add(start.duration()).ok());
-    found.retain(|_, (_, last)| last.zip(started).is_none_or(|(last, started)| last > started));
-    let counts = |error: &NewError| !is_usual(&error.kind) || error.still_coming && error.count >= MANY;
-    let mut new: Vec<NewError> = found.into_iter().map(new).filter(counts).collect();
+    let is_near_log_end = |last: Option<Timestamp>| {
+        last.zip(log_end).is_some_and(|(last, log_end)| log_end.duration_since(last) <= STILL_COMING)
+    };
+    let to_error = |(kind, (count, last))| NewError { kind, count, still_coming: count > 1 && is_near_log_end(last) };
+    let startup_end = log_start
+        .zip(start)
+        .and_then(|(log_start, start): (Timestamp, Span)| log_start.checked_add(start.duration()).ok());
+    occurrences.retain(|_, (_, last)| last.zip(startup_end).is_none_or(|(last, startup_end)| last > startup_end));
+    let is_worth_reporting = |error: &NewError| !is_usual(&error.kind) || error.still_coming && error.count >= MANY;
+    let mut new: Vec<NewError> = occurrences.into_iter().map(to_error).filter(is_worth_reporting).collect();
     new.sort_by(|a, b| (b.still_coming, b.count).cmp(&(a.still_coming, a.count)).then_with(|| a.kind.cmp(&b.kind)));
     new
 }
@@ -105,21 +113,24 @@ impl Changes {
     /// with the duration that it covers.
     #[must_use]
     pub fn new(
-        (before, lived): (&MetricsSnapshot, Span),
-        (now, soaked): (&MetricsSnapshot, Span),
+        (before, old_uptime): (&MetricsSnapshot, Span),
+        (now, soak_time): (&MetricsSnapshot, Span),
         new_errors: Vec<NewError>,
     ) -> Self {
         let latency = |what: &str, before: &Latency, now: &Latency| {
             let enough = before.requests() >= FEW_REQUESTS && now.requests() >= FEW_REQUESTS;
-            let (before, now) = before.slowest_percent().zip(now.slowest_percent()).filter(|_| enough)?;
+            if !enough {
+                return None;
+            }
+            let (before, now) = before.slowest_percent().zip(now.slowest_percent())?;
             Some(Comparison { what: what.to_owned(), before: Figure::Time(before), now: Figure::Time(now) })
         };
         let hourly = |count: u64, time: Span| count.saturating_mul(3600) / time.as_seconds().max(1);
         let errors = |what: &str, before: u64, now: u64| {
             (now > 0).then(|| Comparison {
                 what: what.to_owned(),
-                before: Figure::Hourly(hourly(before, lived)),
-                now: Figure::Hourly(hourly(now, soaked)),
+                before: Figure::Hourly(hourly(before, old_uptime)),
+                now: Figure::Hourly(hourly(now, soak_time)),
             })
         };
         let memory = (before.memory > 0 && now.memory > 0).then(|| Comparison {

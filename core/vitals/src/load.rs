@@ -96,9 +96,9 @@ impl LoadMeter {
         let Some(now) = Counters::read(texts) else { return };
         let load = self.load.get_or_insert_with(|| Load { from: at, ..Load::default() });
         if let Some((earlier, last)) = &self.last
-            && let Ok(passed) = u64::try_from(at.duration_since(*earlier).as_millis())
+            && let Ok(elapsed_ms) = u64::try_from(at.duration_since(*earlier).as_millis())
             // After a boot the kernel counts from 0.
-            && passed > 0 && now.cpu_all >= last.cpu_all
+            && elapsed_ms > 0 && now.cpu_all >= last.cpu_all
         {
             let second = u32::try_from(at.duration_since(load.from).as_secs()).unwrap_or(0);
             let disks = now
@@ -109,10 +109,10 @@ impl LoadMeter {
                 second,
                 cpu: percent(now.cpu_used.saturating_sub(last.cpu_used), now.cpu_all - last.cpu_all),
                 memory: now.memory,
-                disk: percent(disks.max().unwrap_or(0), passed),
+                disk: percent(disks.max().unwrap_or(0), elapsed_ms),
             };
-            let [cpu, memory, disk] = short(&point, last.waited.zip(now.waited), passed);
-            let add = |time: &mut Span, is_short| *time = *time + Span::millis(if is_short { passed } else { 0 });
+            let [cpu, memory, disk] = under_pressure(&point, last.waited.zip(now.waited), elapsed_ms);
+            let add = |time: &mut Span, is_short| *time = *time + Span::millis(if is_short { elapsed_ms } else { 0 });
             add(&mut load.short.cpu, cpu);
             add(&mut load.short.memory, memory);
             add(&mut load.short.disk, disk);
@@ -132,10 +132,11 @@ impl LoadMeter {
 }
 
 /// Whether CPU, memory and disk were under pressure in the interval before a point.
-fn short(point: &LoadPoint, waited: Option<([u64; 3], [u64; 3])>, passed: u64) -> [bool; 3] {
+/// `waited` holds the kernel's total wait times at the start and at the end of the interval, if it provides them.
+fn under_pressure(point: &LoadPoint, waited: Option<([u64; 3], [u64; 3])>, elapsed_ms: u64) -> [bool; 3] {
     let by_use = [point.cpu >= ALL_USED, point.memory >= ALL_MEMORY_USED, point.disk >= ALL_USED];
     let Some(([cpu, memory, disk], [cpu_now, memory_now, disk_now])) = waited else { return by_use };
-    let is_much = |now: u64, before: u64, limit: u64| now.saturating_sub(before) * 100 >= passed * limit;
+    let is_much = |now: u64, before: u64, limit: u64| now.saturating_sub(before) * 100 >= elapsed_ms * limit;
     [
         is_much(cpu_now, cpu, MUCH_WAITING),
         is_much(memory_now, memory, MUCH_WAITING_FOR_MEMORY),

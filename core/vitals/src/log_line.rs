@@ -1,3 +1,5 @@
+//! Parses the log lines of K3s and containerd. Lines that differ only in their details get the same name, called their kind.
+
 use jiff::Timestamp;
 
 /// The longest name of a kind of error.
@@ -46,7 +48,10 @@ fn kind_of(line: &str, letters: &[char], levels: &[&str]) -> Option<String> {
 /// Removes what journalctl writes before the message: `2026-12-22T09:15:17+00:00 n1 k3s[1412]: `.
 fn without_prefix(line: &str) -> &str {
     let has_time = line.starts_with("20") && line.as_bytes().get(4) == Some(&b'-');
-    let after = line.find("]: ").filter(|_| has_time).and_then(|at| line.get(at + 3..));
+    if !has_time {
+        return line;
+    }
+    let after = line.find("]: ").and_then(|at| line.get(at + 3..));
     after.unwrap_or(line)
 }
 
@@ -54,7 +59,10 @@ fn without_prefix(line: &str) -> &str {
 fn klog_error(line: &str, letters: &[char]) -> Option<String> {
     let rest = line.strip_prefix(letters)?;
     let is_date = rest.get(..4).is_some_and(|date| date.bytes().all(|byte| byte.is_ascii_digit()));
-    let (head, message) = rest.split_once("] ").filter(|_| is_date)?;
+    if !is_date {
+        return None;
+    }
+    let (head, message) = rest.split_once("] ")?;
     let (file, _) = head.rsplit(' ').next()?.split_once(':')?;
     // What follows a quoted message are its details.
     let message = match message.strip_prefix('"') {
@@ -77,15 +85,16 @@ fn logrus_error(line: &str, levels: &[&str]) -> Option<String> {
 
 /// The text up to the closing quote, without escapes.
 fn quoted_text(text: &str) -> String {
-    let (mut found, mut chars) = (String::new(), text.chars());
+    let mut unescaped = String::new();
+    let mut chars = text.chars();
     while let Some(c) = chars.next() {
         match c {
             '"' => break,
-            '\\' => found.extend(chars.next()),
-            other => found.push(other),
+            '\\' => unescaped.extend(chars.next()),
+            other => unescaped.push(other),
         }
     }
-    found
+    unescaped
 }
 
 /// Replaces every word with a digit, because numbers, addresses and ids differ each time.

@@ -1,3 +1,5 @@
+//! The counters and latency histograms that Belay reads from K3s' `/metrics`.
+
 use std::collections::BTreeMap;
 
 use belay_facts::{LatencySince, Span};
@@ -36,7 +38,7 @@ impl MetricsSnapshot {
     /// Reads the text of `/metrics`. Metrics that are missing count as 0.
     #[must_use]
     pub fn parse(metrics: &str) -> Self {
-        let mut counted = Self::default();
+        let mut snapshot = Self::default();
         for sample in samples(metrics).filter(|it| it.value.is_finite() && it.value >= 0.0) {
             #[expect(
                 clippy::cast_possible_truncation,
@@ -45,24 +47,24 @@ impl MetricsSnapshot {
             )]
             let value = sample.value as u64;
             match sample.name {
-                "apiserver_request_sli_duration_seconds_bucket" if !lasts_by_design(sample) => {
-                    counted.api.add(sample, value)
+                "apiserver_request_sli_duration_seconds_bucket" if !is_long_running(sample) => {
+                    snapshot.api.add(sample, value)
                 }
-                "etcd_request_duration_seconds_bucket" => counted.datastore.add(sample, value),
+                "etcd_request_duration_seconds_bucket" => snapshot.datastore.add(sample, value),
                 "apiserver_request_total" if sample.label("code").is_some_and(|it| it.starts_with('5')) => {
-                    counted.api_errors += value
+                    snapshot.api_errors += value
                 }
-                "etcd_request_errors_total" => counted.datastore_errors += value,
+                "etcd_request_errors_total" => snapshot.datastore_errors += value,
                 "scheduler_schedule_attempts_total" if sample.label("result").is_some_and(|it| it == "error") => {
-                    counted.scheduling_errors += value
+                    snapshot.scheduling_errors += value
                 }
-                "workqueue_retries_total" => counted.retries += value,
-                "process_start_time_seconds" => counted.started = counted.started.max(value),
-                "process_resident_memory_bytes" => counted.memory = counted.memory.max(value),
+                "workqueue_retries_total" => snapshot.retries += value,
+                "process_start_time_seconds" => snapshot.started = snapshot.started.max(value),
+                "process_resident_memory_bytes" => snapshot.memory = snapshot.memory.max(value),
                 _ => {}
             }
         }
-        counted
+        snapshot
     }
 
     /// What was counted since an earlier reading of the same process.
@@ -100,7 +102,7 @@ impl MetricsSnapshot {
 }
 
 /// Whether requests with these labels stay open until the client closes them.
-fn lasts_by_design(sample: Sample<'_>) -> bool {
+fn is_long_running(sample: Sample<'_>) -> bool {
     matches!(sample.label("verb").as_deref(), Some("WATCH" | "WATCHLIST" | "CONNECT"))
 }
 
@@ -141,16 +143,19 @@ impl Latency {
     pub fn slowest_percent(&self) -> Option<Span> {
         let requests = self.requests();
         let rank = requests.saturating_mul(99).div_ceil(100);
-        let (mut below, mut counted) = (0, 0);
+        let mut lower_bound = 0;
+        let mut requests_below = 0;
         for (&bound, &up_to) in &self.up_to {
             if up_to >= rank && requests > 0 {
-                let inside = up_to.saturating_sub(counted).max(1);
+                let requests_in_bucket = up_to.saturating_sub(requests_below).max(1);
                 // The last bucket has no upper bound.
-                let width = if bound == u64::MAX { 0 } else { bound.saturating_sub(below) };
-                let micros = below + width.saturating_mul(rank.saturating_sub(counted)) / inside;
+                let width = if bound == u64::MAX { 0 } else { bound.saturating_sub(lower_bound) };
+                let micros =
+                    lower_bound + width.saturating_mul(rank.saturating_sub(requests_below)) / requests_in_bucket;
                 return Some(Span::millis(micros.div_ceil(1000)));
             }
-            (below, counted) = (bound, up_to);
+            lower_bound = bound;
+            requests_below = up_to;
         }
         None
     }

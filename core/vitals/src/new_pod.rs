@@ -85,19 +85,23 @@ impl PodWatch {
         }
     }
 
+    /// Updates the watch with the state of the pod at one poll, and returns the verdict so far.
     /// If there is no pod to inspect, `pod` contains the reason.
     pub fn judge(&mut self, pod: Result<&NewPod, &str>, now: Duration) -> PodVerdict {
-        let since = |time: &mut Option<Duration>| now.saturating_sub(*time.get_or_insert(now));
+        // Starts the timer if it is not running yet, and returns how long it has run.
+        let elapsed_since = |time: &mut Option<Duration>| now.saturating_sub(*time.get_or_insert(now));
         let pod = match pod {
             Ok(pod) => pod,
-            Err(why) if since(&mut self.stuck_since) >= STUCK_LIMIT => return PodVerdict::Unknown(why.to_owned()),
+            Err(why) if elapsed_since(&mut self.stuck_since) >= STUCK_LIMIT => {
+                return PodVerdict::Unknown(why.to_owned());
+            }
             Err(_) => return PodVerdict::Wait,
         };
         if let Some(why) = &pod.lacks_room {
             return PodVerdict::Unknown(format!("pod {} {why}", pod.name));
         }
         match pod.stuck.as_ref().filter(|stuck| !matches!(stuck, Stuck::Crashes { .. })) {
-            Some(stuck) if since(&mut self.stuck_since) >= STUCK_LIMIT => {
+            Some(stuck) if elapsed_since(&mut self.stuck_since) >= STUCK_LIMIT => {
                 let why = stuck.describe(&pod.name);
                 return if pod.runtime_fails { PodVerdict::Fails(why) } else { PodVerdict::Unknown(why) };
             }
@@ -105,19 +109,20 @@ impl PodWatch {
             None => self.stuck_since = None,
         }
         if pod.crashes > self.crashes || !pod.is_ready {
-            (self.crashes, self.ready_since) = (self.crashes.max(pod.crashes), None);
+            self.crashes = self.crashes.max(pod.crashes);
+            self.ready_since = None;
         }
         let crashes = self.crashes - self.earlier_crashes;
         let stable = if crashes == 0 { self.stable } else { self.stable_after_crash };
         if crashes >= self.max_crashes {
             let crashing = pod.stuck.as_ref().map(|stuck| stuck.describe(&pod.name));
             PodVerdict::Fails(crashing.unwrap_or_else(|| format!("pod {} keeps crashing", pod.name)))
-        } else if pod.is_ready && since(&mut self.ready_since) >= stable {
+        } else if pod.is_ready && elapsed_since(&mut self.ready_since) >= stable {
             self.running_since = None;
             PodVerdict::Works
         } else if !pod.has_run && now >= START_LIMIT {
             PodVerdict::Unknown(format!("the containers of pod {} did not start in {} s", pod.name, now.as_secs()))
-        } else if pod.has_run && since(&mut self.running_since) >= self.ready_within && !pod.is_ready {
+        } else if pod.has_run && elapsed_since(&mut self.running_since) >= self.ready_within && !pod.is_ready {
             PodVerdict::Late(format!("pod {} was not ready after {} s", pod.name, self.ready_within.as_secs()))
         } else {
             PodVerdict::Wait

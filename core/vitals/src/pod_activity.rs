@@ -1,3 +1,5 @@
+//! Which pods are ready, pulling an image or unable to start, while Belay waits for the cluster to become healthy.
+
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The activity of all pods in the cluster, as needed to decide whether it is worth waiting longer.

@@ -1,3 +1,5 @@
+//! Compares how often containers restart after an upgrade with how often they did before it.
+
 use std::collections::BTreeMap;
 
 use belay_facts::{PodRestarts, Span};
@@ -38,8 +40,8 @@ pub fn restarts_since(
     // rounding to zero.
     let per_day_before = |workload: &str| {
         let rate = |pod: &PodLife| {
-            let lived = u64::try_from(begun.duration_since(pod.created?).as_secs()).ok()?;
-            Some(u64::from(pod.restarts) * DAY * 1000 / lived.max(1))
+            let age_seconds = u64::try_from(begun.duration_since(pod.created?).as_secs()).ok()?;
+            Some(u64::from(pod.restarts) * DAY * 1000 / age_seconds.max(1))
         };
         before.iter().filter(|pod| name(pod) == workload).filter_map(rate).sum::<u64>() / 1000
     };

@@ -14,12 +14,14 @@ pub fn full_name(workload: &Workload) -> String {
 }
 
 fn find_again<'a>(before: &Workload, now: &'a [Workload]) -> Option<&'a Workload> {
-    now.iter().find(|is| (&is.kind, &is.namespace, &is.name) == (&before.kind, &before.namespace, &before.name))
+    now.iter().find(|current| {
+        (&current.kind, &current.namespace, &current.name) == (&before.kind, &before.namespace, &before.name)
+    })
 }
 
 /// The workloads that are not there any more.
 pub fn find_gone<'a>(before: &'a [Workload], now: &[Workload]) -> impl Iterator<Item = &'a Workload> {
-    before.iter().filter(|was| find_again(was, now).is_none())
+    before.iter().filter(|earlier| find_again(earlier, now).is_none())
 }
 
 /// Names the workloads that have fewer ready replicas than before. A workload that somebody scaled down or deleted
@@ -46,18 +48,18 @@ pub fn worse_workloads(is_agent: bool, before: &[Workload], now: &[Workload], bl
         let says = format!("all {} workloads that existed before are gone", before.len());
         return vec![UnhealthyObject { name: "all workloads".to_owned(), says }];
     }
-    let fewer = |was: &Workload| {
-        let is = find_again(was, now)?;
-        let wanted = was.ready.min(is.desired);
-        let counts = is.ready < wanted
-            && !SHORT_LIVED_KINDS.contains(&was.kind.as_str())
-            && blame.excuse(&full_name(was)).is_none();
-        counts.then(|| UnhealthyObject {
-            name: full_name(was),
-            says: format!("{} has {} of {wanted} ready", full_name(was), is.ready),
+    let regression_of = |earlier: &Workload| {
+        let current = find_again(earlier, now)?;
+        let wanted = earlier.ready.min(current.desired);
+        let is_regression = current.ready < wanted
+            && !SHORT_LIVED_KINDS.contains(&earlier.kind.as_str())
+            && blame.excuse(&full_name(earlier)).is_none();
+        is_regression.then(|| UnhealthyObject {
+            name: full_name(earlier),
+            says: format!("{} has {} of {wanted} ready", full_name(earlier), current.ready),
         })
     };
-    before.iter().filter_map(fewer).collect()
+    before.iter().filter_map(regression_of).collect()
 }
 
 #[cfg(test)]

@@ -30,10 +30,13 @@ impl AuditLine {
         Self::default().with("run", Some(run))
     }
 
+    /// Adds a field, unless `value` is `None`. Characters that are not plain become `_`.
     #[must_use]
     pub fn with(mut self, name: &str, value: Option<impl std::fmt::Display>) -> Self {
         let plain = |value: String| value.chars().take(256).map(|it| if is_plain(it) { it } else { '_' }).collect();
-        self.0.extend(value.map(|value| (name.to_owned(), plain(value.to_string()))));
+        if let Some(value) = value {
+            self.0.push((name.to_owned(), plain(value.to_string())));
+        }
         self
     }
 
@@ -47,15 +50,15 @@ impl AuditLine {
     #[must_use]
     pub fn find_in(text: &str) -> Option<Self> {
         let (_, rest) = text.split_once(&format!("{IDENTIFIER} run="))?;
-        let own = rest.split(|it| !is_plain(it) && it != ' ' && it != '=').next()?;
-        let own = format!("run={own}");
-        let fields = own.split(' ').map_while(|field| field.split_once('='));
+        let audit_text = rest.split(|it| !is_plain(it) && it != ' ' && it != '=').next()?;
+        let audit_text = format!("run={audit_text}");
+        let fields = audit_text.split(' ').map_while(|field| field.split_once('='));
         Some(Self(fields.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()))
     }
 
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
-        self.0.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str())
+        self.0.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
     /// Sends the line to journald, whose socket is under `run_dir`. Does nothing on a machine without journald.
@@ -101,17 +104,18 @@ pub enum Audited {
 impl Audited {
     /// Compares the hashes of a journal's records, in their order, with the lines about that journal.
     pub fn compare<'a>(hashes: &[String], lines: impl IntoIterator<Item = &'a AuditLine>) -> Self {
-        let mut told: BTreeMap<u64, BTreeSet<&str>> = BTreeMap::new();
+        let mut logged_hashes: BTreeMap<u64, BTreeSet<&str>> = BTreeMap::new();
         for line in lines {
             // A log server may have truncated the line.
             let hash = line.get("hash").filter(|hash| hash.len() == 64);
             if let Some((record, hash)) = line.get("record").and_then(|it| it.parse().ok()).zip(hash) {
-                told.entry(record).or_default().insert(hash);
+                logged_hashes.entry(record).or_default().insert(hash);
             }
         }
-        let differs =
-            |(own, record): &(&String, u64)| told.get(record).is_some_and(|told| told.iter().any(|it| it != own));
-        match (hashes.iter().zip(1..).find(differs), told.last_key_value()) {
+        let differs = |(journal_hash, record): &(&String, u64)| {
+            logged_hashes.get(record).is_some_and(|logged| logged.iter().any(|it| it != journal_hash))
+        };
+        match (hashes.iter().zip(1..).find(differs), logged_hashes.last_key_value()) {
             (Some((_, record)), _) => Self::Rewritten { record },
             (None, Some((&record, _))) if record > hashes.len() as u64 => Self::Shortened { record },
             (None, Some((&record, _))) => Self::Confirmed { record },

@@ -74,8 +74,8 @@ mod armed {
     }
 
     fn record_and_kill(dir: &Path, name: &str) -> io::Result<()> {
-        let own = fs::read_to_string("/proc/self/comm")?.trim().to_owned();
-        let line = format!("{own}\t{}", without_run(name));
+        let process_name = fs::read_to_string("/proc/self/comm")?.trim().to_owned();
+        let line = format!("{process_name}\t{}", without_run(name));
         let lock = OpenOptions::new().create(true).truncate(false).write(true).open(dir.join("lock"))?;
         flock(&lock, FlockOperation::LockExclusive)?;
         let trace = fs::read_to_string(dir.join("trace")).unwrap_or_default();
@@ -95,7 +95,7 @@ mod armed {
                 Some((wanted, point)) => wanted == nth.to_string() && point == line,
             };
             if due {
-                kill(dir, victims, &own)?;
+                kill(dir, victims, &process_name)?;
             }
         }
         Ok(())
@@ -103,7 +103,7 @@ mod armed {
 
     /// Kills all processes with these names, this one last. `node` means every process of Belay and K3s, as in a power
     /// cut.
-    fn kill(dir: &Path, victims: &str, own: &str) -> io::Result<()> {
+    fn kill(dir: &Path, victims: &str, process_name: &str) -> io::Result<()> {
         let names: Vec<&str> = match victims {
             "node" => {
                 File::create(dir.join("power-cut"))?;
@@ -119,7 +119,7 @@ mod armed {
                 let _ = kill_process(pid, Signal::KILL);
             }
         }
-        if names.contains(&own) {
+        if names.contains(&process_name) {
             let _ = kill_process(myself, Signal::KILL);
             loop {
                 std::thread::park();

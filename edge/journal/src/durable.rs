@@ -2,6 +2,8 @@
 //!
 //! All of Belay's state is written through this module. `std` and `tempfile` do not sync the directory. Without that, a
 //! power cut can undo a rename even if the data of the file were synced.
+//!
+//! The `mutated(…)` branches are deliberate bugs that only test builds can enable, to show that the tests detect them.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;

@@ -1,3 +1,6 @@
+//! Writes a journal. A record counts as *acknowledged* once [`Journal::append`] has returned `Ok`, and then survives a power cut.
+//! The `mutated(…)` branches are deliberate bugs that only test builds can enable, to show that the tests detect them.
+
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -23,6 +26,7 @@ pub struct Journal<D: Disk = LocalDisk> {
     file: D::File,
     path: PathBuf,
     records: u64,
+    /// The hash of the last record.
     last: String,
     /// Set after a write or an fsync has failed. The state on disk is then unknown, and a later fsync could succeed even though data was
     /// lost.

@@ -1,3 +1,5 @@
+//! The format of one journal line, and how to distinguish a write that a power cut interrupted from damage.
+
 use belay_facts::{Mutant, mutated};
 use sha2::{Digest as _, Sha256};
 
@@ -48,13 +50,14 @@ pub(crate) fn parse(line: &[u8]) -> Result<Line<'_>, Damage> {
     if !padded || !length.bytes().all(|byte| byte.is_ascii_digit()) {
         return Err(Damage::Form);
     }
-    let declared: usize = length.parse().map_err(|_| Damage::Form)?;
-    if declared != rest.len() {
+    let declared_length: usize = length.parse().map_err(|_| Damage::Form)?;
+    if declared_length != rest.len() {
         return Err(Damage::Length);
     }
-    let digits = crc.len() == 8 && crc.bytes().all(|byte| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte));
-    let sum = u32::from_str_radix(crc, 16).ok().filter(|_| digits);
-    if sum != Some(crc32c::crc32c(rest.as_bytes())) && !mutated(Mutant::IgnoreChecksum) {
+    let is_lowercase_hex =
+        crc.len() == 8 && crc.bytes().all(|byte| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte));
+    let checksum = if is_lowercase_hex { u32::from_str_radix(crc, 16).ok() } else { None };
+    if checksum != Some(crc32c::crc32c(rest.as_bytes())) && !mutated(Mutant::IgnoreChecksum) {
         return Err(Damage::Checksum);
     }
     let (seq, rest) = rest.split_once(' ').ok_or(Damage::Form)?;

@@ -19,11 +19,14 @@ pub struct NiceThread {
 impl NiceThread {
     /// Lowers the priority only if the process is permitted to raise it again, because the thread may stop and start K3s later.
     pub fn enter() -> Self {
-        let previous =
-            getpriority_process(None).ok().filter(|nice| *nice < NICE && setpriority_process(None, nice - 1).is_ok());
-        if previous.is_some() {
-            let _ = setpriority_process(None, NICE);
-        }
+        // Raising the priority by one step tests for that permission.
+        let previous = match getpriority_process(None) {
+            Ok(nice) if nice < NICE && setpriority_process(None, nice - 1).is_ok() => {
+                let _ = setpriority_process(None, NICE);
+                Some(nice)
+            }
+            _ => None,
+        };
         Self { previous, not_send: PhantomData }
     }
 }

@@ -1,3 +1,5 @@
+//! Reads and verifies journals, without taking their lock.
+
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
@@ -150,7 +152,8 @@ fn check_records(
 /// Whether a process has the journal open for writing, according to the holder that its lock file names.
 #[must_use]
 pub fn is_held(path: &Path) -> bool {
-    matches!(holder(path).1, Life::Lives | Life::Paused)
+    let (_, holder_state) = holder(path);
+    matches!(holder_state, Life::Lives | Life::Paused)
 }
 
 /// The process that last opened the journal for writing, and whether it is still running.

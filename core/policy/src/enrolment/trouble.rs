@@ -43,6 +43,7 @@ impl Trouble {
         matches!(self, Self::PodRefused(_) | Self::NoImage { .. } | Self::Forbidden(_))
     }
 
+    /// What the user can do to fix the problem.
     #[must_use]
     pub fn cure(&self, node: &str) -> String {
         const OWN_LOGIN: &str =

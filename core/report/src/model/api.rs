@@ -150,56 +150,74 @@ impl ApiGap {
     }
 }
 
-pub(super) fn api(records: &[Record], turn_at: Option<usize>, steps: &[StepReport]) -> ApiGap {
+/// What one Belay process has measured.
+struct Measurement<'a> {
+    outages: &'a [Outage],
+    probes: u64,
+    highest_revision: u64,
+}
+
+/// Adds up the measurements of all processes that worked on the run. `rollback_index` is the record that started the rollback.
+pub(super) fn api(records: &[Record], rollback_index: Option<usize>, steps: &[StepReport]) -> ApiGap {
     // Each record contains everything that its process has measured so far, so only the last record of a process
-    // counts.
-    let mut processes: BTreeMap<u64, (&Vec<Outage>, u64, u64)> = BTreeMap::new();
-    let mut on_node: BTreeMap<u64, &NodeProbe> = BTreeMap::new();
+    // counts. The generation identifies the process, because each resume raises it.
+    let mut processes: BTreeMap<u64, Measurement<'_>> = BTreeMap::new();
+    let mut port_probes: BTreeMap<u64, &NodeProbe> = BTreeMap::new();
     for record in records {
-        if let Event::Measured { outages, probes, seen, on_node: probe, .. } = &record.event {
-            processes.insert(record.generation, (outages, *probes, *seen));
-            on_node.extend(probe.iter().map(|probe| (record.generation, probe)));
+        if let Event::Measured { outages, probes, seen, on_node, .. } = &record.event {
+            processes.insert(record.generation, Measurement { outages, probes: *probes, highest_revision: *seen });
+            if let Some(probe) = on_node {
+                port_probes.insert(record.generation, probe);
+            }
         }
     }
-    let turn = turn_at.and_then(|index| records.get(index)).map(|record| record.at);
+    let rollback_start = rollback_index.and_then(|index| records.get(index)).map(|record| record.at);
     let outages: Vec<OutageReport> = processes
         .values()
-        .flat_map(|(outages, ..)| Outage::merged(outages))
-        .map(|outage| outage_report(&outage, turn))
+        .flat_map(|process| Outage::merged(process.outages))
+        .map(|outage| outage_report(&outage, rollback_start))
         .collect();
     // If the connection to the node was lost, the API may have worked. That time is listed, but it does not count as an
     // outage.
-    let unseen = processes.values().any(|(outages, ..)| outages.iter().any(Outage::is_unseen));
-    let sum = |direction| sum(&outages, direction);
-    let resumed = records.iter().any(|record| matches!(record.event, Event::Resumed { .. }));
+    let lost_connection = processes.values().any(|process| process.outages.iter().any(Outage::is_unseen));
+    let was_resumed = records.iter().any(|record| matches!(record.event, Event::Resumed { .. }));
     ApiGap {
-        forward: sum(Direction::Forward),
-        back: sum(Direction::Back),
-        through: sum(Direction::Through),
+        forward: sum(&outages, Direction::Forward),
+        back: sum(&outages, Direction::Back),
+        through: sum(&outages, Direction::Through),
         unmeasured: unmeasured(records, steps),
-        complete: !processes.is_empty() && !resumed && !unseen && outages.iter().all(|outage| outage.to.is_some()),
-        probes: processes.values().map(|(_, probes, _)| *probes).fold(0, u64::saturating_add),
-        seen: processes.values().map(|(_, _, seen)| *seen).max().unwrap_or(0),
-        on_node: on_node.values().next_back().map(|last| {
-            let closed: Vec<OutageReport> = on_node
-                .values()
-                .flat_map(|probe| Outage::merged(&probe.closed))
-                .map(|closed| outage_report(&closed, turn))
-                .collect();
-            PortReport {
-                port: last.port,
-                forward: self::sum(&closed, Direction::Forward),
-                back: self::sum(&closed, Direction::Back),
-                through: self::sum(&closed, Direction::Through),
-                complete: !resumed
-                    && on_node.values().all(|probe| probe.whole)
-                    && closed.iter().all(|c| c.to.is_some()),
-                looks: on_node.values().map(|probe| probe.looks).fold(0, u64::saturating_add),
-                closed,
-            }
-        }),
+        complete: !processes.is_empty()
+            && !was_resumed
+            && !lost_connection
+            && outages.iter().all(|outage| outage.to.is_some()),
+        probes: processes.values().map(|process| process.probes).fold(0, u64::saturating_add),
+        seen: processes.values().map(|process| process.highest_revision).max().unwrap_or(0),
+        on_node: port_report(&port_probes, rollback_start, was_resumed),
         outages,
     }
+}
+
+/// Adds up what the helper on the node measured for each process. `None` if it measured nothing.
+fn port_report(
+    probes: &BTreeMap<u64, &NodeProbe>,
+    rollback_start: Option<Timestamp>,
+    was_resumed: bool,
+) -> Option<PortReport> {
+    let last = probes.values().next_back()?;
+    let closed: Vec<OutageReport> = probes
+        .values()
+        .flat_map(|probe| Outage::merged(&probe.closed))
+        .map(|closed| outage_report(&closed, rollback_start))
+        .collect();
+    Some(PortReport {
+        port: last.port,
+        forward: sum(&closed, Direction::Forward),
+        back: sum(&closed, Direction::Back),
+        through: sum(&closed, Direction::Through),
+        complete: !was_resumed && probes.values().all(|probe| probe.whole) && closed.iter().all(|c| c.to.is_some()),
+        looks: probes.values().map(|probe| probe.looks).fold(0, u64::saturating_add),
+        closed,
+    })
 }
 
 /// The total time of the outages in one direction; `None` if there was none.
@@ -210,10 +228,10 @@ fn sum(outages: &[OutageReport], direction: Direction) -> Option<Span> {
 }
 
 /// Records whether an outage was before or during the rollback.
-fn outage_report(outage: &Outage, turn: Option<Timestamp>) -> OutageReport {
-    let direction = match turn {
-        Some(turn) if outage.from >= turn => Direction::Back,
-        Some(turn) if outage.to.is_none_or(|to| to > turn) => Direction::Through,
+fn outage_report(outage: &Outage, rollback_start: Option<Timestamp>) -> OutageReport {
+    let direction = match rollback_start {
+        Some(rollback_start) if outage.from >= rollback_start => Direction::Back,
+        Some(rollback_start) if outage.to.is_none_or(|to| to > rollback_start) => Direction::Through,
         _ => Direction::Forward,
     };
     OutageReport { direction, from: outage.from, to: outage.to, gap: outage.gap, causes: outage.causes.clone() }

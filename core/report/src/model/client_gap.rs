@@ -43,7 +43,8 @@ impl ClientGap {
 
 /// `None` if the run has only agents.
 pub(super) fn client_gap(nodes: &[NodeReport]) -> Option<ClientGap> {
-    let servers: Vec<&NodeReport> = nodes.iter().filter(|own| own.way_back.class != RollbackMode::Swap).collect();
+    // Every agent has the rollback mode `Swap`.
+    let servers: Vec<&NodeReport> = nodes.iter().filter(|node| node.way_back.class != RollbackMode::Swap).collect();
     let mut complete = servers.iter().all(|server| server.api.complete);
     let mut periods = Vec::new();
     for server in &servers {
@@ -53,7 +54,9 @@ pub(super) fn client_gap(nodes: &[NodeReport]) -> Option<ClientGap> {
                 periods.push(outage);
                 continue;
             }
-            let is_probed = |other: &&&NodeReport| other.api.probes > 0 && other.journal.last >= Some(outage.1);
+            // Otherwise clients notice the outage only while all other servers that were still being probed are down too.
+            let (_, outage_end) = outage;
+            let is_probed = |other: &&&NodeReport| other.api.probes > 0 && other.journal.last >= Some(outage_end);
             let others: Vec<_> = servers.iter().filter(|other| other.node != server.node).filter(is_probed).collect();
             complete &= !others.is_empty();
             if !others.is_empty() {
@@ -69,10 +72,11 @@ pub(super) fn client_gap(nodes: &[NodeReport]) -> Option<ClientGap> {
 }
 
 fn outages(server: &NodeReport) -> Vec<Period> {
-    let seen = server.api.outages.iter().filter(|outage| !outage.is_unseen());
-    seen.filter_map(|outage| Some((outage.from, outage.to.or(server.journal.last)?))).collect()
+    let observed_outages = server.api.outages.iter().filter(|outage| !outage.is_unseen());
+    observed_outages.filter_map(|outage| Some((outage.from, outage.to.or(server.journal.last)?))).collect()
 }
 
+/// The periods that both lists cover.
 fn overlaps(these: &[Period], those: &[Period]) -> Vec<Period> {
     let pairs = these.iter().flat_map(|this| those.iter().map(|that| (this.0.max(that.0), this.1.min(that.1))));
     pairs.filter(|(from, to)| from < to).collect()

@@ -19,9 +19,12 @@ impl Report {
 
     /// Adds up the figures of the nodes. The end and the texts are those of the node with the worst result.
     pub(super) fn sum(nodes: Vec<NodeReport>) -> Option<Self> {
-        let (first, worst) = (nodes.first()?, worst_of(&nodes)?);
-        let asked = nodes.iter().any(|own| own.state() != Some(EndState::Committed) && own.exit_code == Some(0));
-        let last = nodes.iter().filter_map(|own| own.journal.last).max();
+        let first = nodes.first()?;
+        let worst = worst_of(&nodes)?;
+        // A node that did not commit has the exit code 0 only if the user rolled it back or abandoned the run.
+        let was_ended_by_user =
+            nodes.iter().any(|node| node.state() != Some(EndState::Committed) && node.exit_code == Some(0));
+        let last = nodes.iter().filter_map(|node| node.journal.last).max();
         let end = end_of_all(nodes.iter().map(NodeReport::state));
         Some(Self {
             is_single_server: true,
@@ -33,19 +36,21 @@ impl Report {
             to: first.to.clone(),
             started: first.started,
             took: first.started.zip(last).map(|(first, last)| quantity::between(first, last)),
-            end: end.and(worst.end.clone()).map(|own| EndReport { at: last.unwrap_or(own.at), ..own }),
+            end: end
+                .and(worst.end.clone())
+                .map(|worst_end| EndReport { at: last.unwrap_or(worst_end.at), ..worst_end }),
             result: end.map(ClusterEnd::name),
-            exit_code: end.map(|end| end.exit_code(asked)),
+            exit_code: end.map(|end| end.exit_code(was_ended_by_user)),
             verdict: worst.verdict.clone(),
             headline: worst.headline.clone(),
             cause: worst.cause.clone(),
             next: worst.next.clone(),
             left_open: worst.left_open.clone(),
-            dns: dns::total(nodes.iter().filter_map(|own| own.dns)),
+            dns: dns::total(nodes.iter().filter_map(|node| node.dns)),
             sites: if nodes.len() == 1 { first.sites.clone() } else { sites(&nodes) },
-            posture: nodes.iter().flat_map(|own| own.posture.clone()).collect(),
+            posture: nodes.iter().flat_map(|node| node.posture.clone()).collect(),
             // One `belay resume` writes a record for each unfinished node, so the node that finished last has all of them.
-            resumes: nodes.iter().map(|own| &own.resumes).max_by_key(|all| all.len())?.clone(),
+            resumes: nodes.iter().map(|node| &node.resumes).max_by_key(|all| all.len())?.clone(),
             nodes,
             add_ons: Vec::new(),
             client_gap: None,
@@ -65,16 +70,17 @@ impl Report {
     }
 
     fn with_verdict_of_cluster(mut self) -> Self {
-        (self.is_single_server, self.client_gap) = (false, client_gap::client_gap(&self.nodes));
+        self.is_single_server = false;
+        self.client_gap = client_gap::client_gap(&self.nodes);
         if self.unsound().is_some() {
             (self.end, self.result, self.exit_code) = (None, None, None);
         }
         // Add-ons belong to the whole cluster, so a later reading replaces an earlier one.
-        let looked = |own: &NodeReport| own.last_look.as_ref().map(|(at, _)| *at);
-        let newest = self.nodes.iter().filter_map(looked).max();
-        for own in self.nodes.iter_mut().filter(|own| looked(own) < newest) {
-            own.last_look = None;
-            own.conclude();
+        let check_time = |node: &NodeReport| node.last_add_on_check.as_ref().map(|check| check.at);
+        let newest = self.nodes.iter().filter_map(check_time).max();
+        for node in self.nodes.iter_mut().filter(|node| check_time(node) < newest) {
+            node.last_add_on_check = None;
+            node.conclude();
         }
         self.conclude();
         self
@@ -118,9 +124,9 @@ fn worst_of(nodes: &[NodeReport]) -> Option<&NodeReport> {
 /// How each route responded before the first node and after the last one, and its total downtime.
 fn sites(nodes: &[NodeReport]) -> Vec<WatchedSite> {
     let mut reports: Vec<&NodeReport> = nodes.iter().collect();
-    reports.sort_by_key(|own| own.journal.last);
+    reports.sort_by_key(|node| node.journal.last);
     let mut sites: BTreeMap<String, WatchedSite> = BTreeMap::new();
-    for site in reports.iter().flat_map(|own| &own.sites) {
+    for site in reports.iter().flat_map(|node| &node.sites) {
         let known = sites.entry(site.to_string()).and_modify(|known| {
             known.now = site.now.clone().or(known.now.take());
             known.away = known.away + site.away;

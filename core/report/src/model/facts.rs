@@ -1,3 +1,5 @@
+//! The table that compares the facts about the nodes and the cluster before and after a run.
+
 use std::collections::BTreeMap;
 
 use belay_facts::{ClusterFacts, Facts, NodeFacts};
@@ -48,10 +50,17 @@ pub(super) fn compare(before: Option<&Facts>, after: Option<&Facts>) -> Option<F
     let mut table: Vec<FactRow> = Vec::new();
     // Keep the order of the earlier facts. Facts that only exist afterwards follow.
     for (about, what, _) in old.iter().chain(&new) {
-        let (was, is) = (old_values.remove(&(about, what)), new_values.remove(&(about, what)));
-        if was.is_some() || is.is_some() {
-            let changed = before.is_some() && after.is_some() && was != is;
-            table.push(FactRow { about: about.clone(), what: what.clone(), before: was, after: is, changed });
+        let old_value = old_values.remove(&(about, what));
+        let new_value = new_values.remove(&(about, what));
+        if old_value.is_some() || new_value.is_some() {
+            let changed = before.is_some() && after.is_some() && old_value != new_value;
+            table.push(FactRow {
+                about: about.clone(),
+                what: what.clone(),
+                before: old_value,
+                after: new_value,
+                changed,
+            });
         }
     }
     Some(FactsReport { before_at: before.map(|f| f.taken_at), after_at: after.map(|f| f.taken_at), rows: table })

@@ -1,3 +1,5 @@
+//! What the journal says about the run as a whole: its end, its resumes and its notes.
+
 use belay_engine::{EndState, Event, IllegalEvent, Record};
 use belay_facts::Digest;
 use jiff::Timestamp;
@@ -56,7 +58,7 @@ pub struct JournalReport {
     /// The digest of the plan with which the journal was created. If it differs from that of the report, the journal
     /// belongs to another plan.
     pub plan: Option<Digest>,
-    /// The highest generation of a coordinator.
+    /// The highest generation. Each Belay process that takes over the run has a higher one than the process before it.
     pub generation: u64,
     /// The boots of the coordinator's machine, in order. There is more than one if the machine was restarted during the
     /// run.

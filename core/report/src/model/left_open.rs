@@ -9,6 +9,7 @@ use belay_steps::{Cleanup, Commit, PutBack, Restore};
 use belay_vitals::full_name;
 use serde::Serialize;
 
+use super::node::IssueReading;
 use super::{EndReport, NodeReport, Report};
 use crate::wording::NOTHING_TO_DO;
 use crate::{cluster_verdict, next_steps, verdict};
@@ -30,27 +31,27 @@ pub(super) fn add_ons(after: Option<&Facts>) -> Vec<AddOnReport> {
 }
 
 /// When the health checks of a node last checked the add-ons, and the problems that remained.
-pub(super) fn last_look(records: &[Record]) -> Option<(jiff::Timestamp, Vec<LeftOpen>)> {
-    records.iter().rev().find_map(|record| Some((record.at, record.impact()?.left_open?)))
+pub(super) fn last_add_on_check(records: &[Record]) -> Option<IssueReading> {
+    records.iter().rev().find_map(|record| Some(IssueReading { at: record.at, issues: record.impact()?.left_open? }))
 }
 
 /// When the health checks last looked for unhealthy objects that their owners had changed, and what they found.
-pub(super) fn last_changed(records: &[Record]) -> Option<(jiff::Timestamp, Vec<LeftOpen>)> {
-    records
-        .iter()
-        .rev()
-        .find_map(|record| Some((record.at, record.impact()?.changed?.iter().map(LeftOpen::changed).collect())))
+pub(super) fn last_changed_objects_check(records: &[Record]) -> Option<IssueReading> {
+    records.iter().rev().find_map(|record| {
+        let issues = record.impact()?.changed?.iter().map(LeftOpen::changed).collect();
+        Some(IssueReading { at: record.at, issues })
+    })
 }
 
 impl NodeReport {
     /// Sets `verdict` and `next`, including all issues that the run has left open.
     pub(super) fn conclude(&mut self) {
-        self.left_open = if self.end.is_some() { left_by_gates(std::slice::from_ref(self)) } else { Vec::new() };
+        self.left_open = if self.end.is_some() { health_check_issues(std::slice::from_ref(self)) } else { Vec::new() };
         correct_end(&mut self.end, &self.left_open);
-        self.left_open.extend(displaced_history(self));
+        self.left_open.extend(stranded_history_files(self));
         self.left_open.extend(stopped_units(self));
         (self.headline, self.cause) = (verdict::headline(self), verdict::cause(self));
-        self.verdict = joined(&self.headline, self.cause.as_deref(), &self.left_open);
+        self.verdict = verdict_text(&self.headline, self.cause.as_deref(), &self.left_open);
         self.next = with_left_open(next_steps::next(self), &self.left_open);
     }
 }
@@ -58,16 +59,19 @@ impl NodeReport {
 impl Report {
     /// Sets `verdict` and `next` for a run on several nodes.
     pub(super) fn conclude(&mut self) {
-        self.left_open = if self.end.is_some() { left_by_gates(&self.nodes) } else { Vec::new() };
+        self.left_open = if self.end.is_some() { health_check_issues(&self.nodes) } else { Vec::new() };
         correct_end(&mut self.end, &self.left_open);
-        self.left_open.extend(self.nodes.iter().filter_map(displaced_history));
+        self.left_open.extend(self.nodes.iter().filter_map(stranded_history_files));
         self.left_open.extend(self.nodes.iter().flat_map(stopped_units));
         if self.state() == Some(EndState::Committed) && self.goal != Goal::Reboot {
             let next = match self.goal {
                 Goal::Upgrade => format!("upgrade the nodes that were left out: belay upgrade --to {}", self.to),
                 _ => "check the nodes that were left out: belay status".to_owned(),
             };
-            let next = self.ssh.iter().fold(next, |next, ssh| format!("{next} --node {ssh}"));
+            let next = match &self.ssh {
+                Some(ssh) => format!("{next} --node {ssh}"),
+                None => next,
+            };
             self.left_open.extend(self.without.iter().map(|name| LeftOpen {
                 what: OpenKind::Node,
                 name: name.clone(),
@@ -76,7 +80,7 @@ impl Report {
             }));
         }
         self.headline = cluster_verdict::headline(self);
-        self.verdict = joined(&self.headline, self.cause.as_deref(), &self.left_open);
+        self.verdict = verdict_text(&self.headline, self.cause.as_deref(), &self.left_open);
         self.next = with_left_open(cluster_verdict::next(self), &self.left_open);
     }
 
@@ -92,10 +96,10 @@ impl Report {
         let mut open = Vec::new();
         for KubeNode { name, kubelet, .. } in after.nodes.iter().filter(|node| !known.contains(&node.name)) {
             let next = match kubelet.parse::<K3sVersion>() {
-                Ok(own) if own < version => {
+                Ok(node_version) if node_version < version => {
                     format!("upgrade the nodes that joined: belay upgrade --to {version}{login}")
                 }
-                Ok(own) if own > version => {
+                Ok(node_version) if node_version > version => {
                     format!("install {version} on {name}, which must not be newer than the servers")
                 }
                 _ => continue,
@@ -107,14 +111,14 @@ impl Report {
             self.next = with_left_open(std::mem::take(&mut self.next), &open);
             // The verdict names only the first few.
             self.left_open.splice(..0, open);
-            self.verdict = joined(&self.headline, self.cause.as_deref(), &self.left_open);
+            self.verdict = verdict_text(&self.headline, self.cause.as_deref(), &self.left_open);
         }
     }
 
     /// A sentence with the open issues that the headline does not mention.
     #[must_use]
     pub fn left_open_sentence(&self) -> Option<String> {
-        untold(&self.headline, &self.left_open)
+        issues_not_in_headline(&self.headline, &self.left_open)
     }
 
     /// Whether all health checks passed without tolerating a problem.
@@ -123,9 +127,10 @@ impl Report {
     }
 }
 
-fn correct_end(end: &mut Option<EndReport>, left_by_gates: &[LeftOpen]) {
+/// Replaces the recorded reason of a commit if issues remain, so that it does not read as a complete success.
+fn correct_end(end: &mut Option<EndReport>, health_check_issues: &[LeftOpen]) {
     if let Some(end) = end.as_mut().filter(|end| end.state == EndState::Committed) {
-        end.why = match left_by_gates {
+        end.why = match health_check_issues {
             [] => end.recorded_why.clone(),
             _ => "the soak has ended, and something is left open".to_owned(),
         };
@@ -133,22 +138,22 @@ fn correct_end(end: &mut Option<EndReport>, left_by_gates: &[LeftOpen]) {
 }
 
 /// The verdict in one text, for JSON, notifications and the status.
-fn joined(headline: &str, cause: Option<&str>, open: &[LeftOpen]) -> String {
+fn verdict_text(headline: &str, cause: Option<&str>, open: &[LeftOpen]) -> String {
     let cause = cause.map_or_else(String::new, |cause| format!(" Cause: {cause}"));
-    let open = untold(headline, open).map_or_else(String::new, |open| format!(" Left open: {open}"));
+    let open = issues_not_in_headline(headline, open).map_or_else(String::new, |open| format!(" Left open: {open}"));
     format!("{headline}{cause}{open}")
 }
 
-fn untold(headline: &str, open: &[LeftOpen]) -> Option<String> {
+fn issues_not_in_headline(headline: &str, open: &[LeftOpen]) -> Option<String> {
     // The headline already names the nodes and, after a rollback, the first thing that is unhealthy.
-    let untold =
+    let unmentioned =
         open.iter().filter(|it| it.what != OpenKind::Node && !headline.contains(it.says.trim_end_matches('.')));
-    let mut says: Vec<String> = untold.map(|it| it.says.trim_end_matches('.').to_owned()).collect();
-    if says.len() > MAX_NAMED {
-        let more = says.split_off(MAX_NAMED).len();
-        says.push(format!("and {more} more"));
+    let mut descriptions: Vec<String> = unmentioned.map(|it| it.says.trim_end_matches('.').to_owned()).collect();
+    if descriptions.len() > MAX_NAMED {
+        let more = descriptions.split_off(MAX_NAMED).len();
+        descriptions.push(format!("and {more} more"));
     }
-    (!says.is_empty()).then(|| format!("{}.", says.join("; ")))
+    (!descriptions.is_empty()).then(|| format!("{}.", descriptions.join("; ")))
 }
 
 fn with_left_open(mut next: Vec<String>, open: &[LeftOpen]) -> Vec<String> {
@@ -165,43 +170,47 @@ pub(super) fn put_first(next: &mut Vec<String>, mut first: Vec<String>) {
     }
 }
 
-fn displaced_history(own: &NodeReport) -> Option<LeftOpen> {
-    let mut exchanges = own.steps.iter().filter_map(|step| step.proof_of::<PutBack>().or(step.proof_of::<Restore>()));
+/// The issue to report if audit logs or etcd snapshots stayed in the directory with the discarded data.
+fn stranded_history_files(node: &NodeReport) -> Option<LeftOpen> {
+    let mut exchanges = node.steps.iter().filter_map(|step| step.proof_of::<PutBack>().or(step.proof_of::<Restore>()));
     let (error, directory) = exchanges.find_map(|proof| Some((proof.history_error?, proof.abandoned)))?;
     Some(LeftOpen {
         what: OpenKind::History,
-        says: format!("on {}, {error}", own.node),
-        next: format!("save the audit logs and etcd snapshots from {directory} on {}, then remove it", own.node),
+        says: format!("on {}, {error}", node.node),
+        next: format!("save the audit logs and etcd snapshots from {directory} on {}, then remove it", node.node),
         name: directory,
     })
 }
 
-fn stopped_units(own: &NodeReport) -> Vec<LeftOpen> {
-    let end = own.steps.iter().rev().find_map(|step| step.proof_of::<Commit>().or(step.proof_of::<Cleanup>()));
+/// One issue for each systemd unit that stopped together with K3s and has not started again.
+fn stopped_units(node: &NodeReport) -> Vec<LeftOpen> {
+    let end = node.steps.iter().rev().find_map(|step| step.proof_of::<Commit>().or(step.proof_of::<Cleanup>()));
     let left_open = |unit: String| LeftOpen {
         what: OpenKind::Unit,
-        says: format!("{unit} on {} stopped with K3s, and was not running at the end of the run", own.node),
-        next: format!("check the unit on {}: systemctl status '{unit}'", own.node),
+        says: format!("{unit} on {} stopped with K3s, and was not running at the end of the run", node.node),
+        next: format!("check the unit on {}: systemctl status '{unit}'", node.node),
         name: unit,
     };
     end.into_iter().flat_map(|proof| proof.stopped_units).map(left_open).collect()
 }
 
-fn left_by_gates(nodes: &[NodeReport]) -> Vec<LeftOpen> {
-    let last = nodes.iter().filter_map(|own| own.last_look.as_ref()).max_by_key(|(at, _)| at);
-    let changed = nodes.iter().filter_map(|own| own.last_changed.as_ref()).max_by_key(|(at, _)| at);
-    let mut open = last.map(|(_, open)| open.clone()).unwrap_or_default();
-    for changed in changed.into_iter().flat_map(|(_, changed)| changed) {
+/// The issues from the newest health checks on any of these nodes, and the security settings that a committed upgrade weakened.
+fn health_check_issues(nodes: &[NodeReport]) -> Vec<LeftOpen> {
+    let add_on_check = nodes.iter().filter_map(|node| node.last_add_on_check.as_ref()).max_by_key(|check| check.at);
+    let objects_check =
+        nodes.iter().filter_map(|node| node.last_changed_objects_check.as_ref()).max_by_key(|check| check.at);
+    let mut open = add_on_check.map(|check| check.issues.clone()).unwrap_or_default();
+    for changed in objects_check.into_iter().flat_map(|check| &check.issues) {
         if !open.iter().any(|it| it.what == OpenKind::Operator && it.name == changed.name) {
             open.push(changed.clone());
         }
     }
-    for own in nodes.iter().filter(|own| own.state() == Some(EndState::Committed)) {
-        for change in own.posture.iter().flat_map(|it| &it.comparison.worse) {
+    for node in nodes.iter().filter(|node| node.state() == Some(EndState::Committed)) {
+        for change in node.posture.iter().flat_map(|it| &it.comparison.worse) {
             if open.iter().all(|it| it.says != change.says) {
                 let next = format!(
                     "decide whether to keep the weaker security setting. To roll back: belay rollback {}",
-                    own.run
+                    node.run
                 );
                 let (name, says) = (change.control.clone(), change.says.clone());
                 open.push(LeftOpen { what: OpenKind::Control, name, says, next });

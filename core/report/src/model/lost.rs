@@ -61,13 +61,14 @@ pub struct SavedObjects {
 }
 
 impl SavedObjects {
+    /// How to reapply the objects, and which ones could not be exported. `source` is empty, or a phrase such as ` from the run's backup`.
     pub(super) fn next_steps(&self, source: &str) -> Vec<String> {
         let apply =
             (self.objects > 0).then(|| format!("to reapply {}{source}: {}", yours_counted(self.objects), self.command));
-        let lacks = self.left_out.first().map(|first| {
+        let not_exported = self.left_out.first().map(|first| {
             format!("Belay could not export {} for kubectl, such as {first}.", yours_counted(self.left_out.len()))
         });
-        apply.into_iter().chain(lacks).collect()
+        apply.into_iter().chain(not_exported).collect()
     }
 }
 
@@ -141,18 +142,22 @@ pub fn restore_effects(objects: &[LostObject], unlisted: u64, present_lost: bool
     for change in [Change::Deleted, Change::Changed, Change::Created] {
         let n = yours.iter().filter(|it| it.change == change).count();
         let subject = if parts.is_empty() { yours_counted(n) } else { n.to_string() };
-        parts.extend(
-            (n > 0).then(|| format!("{subject} {} {}", if n == 1 { "is" } else { "are" }, change.effect_of_restore())),
-        );
+        if n > 0 {
+            parts.push(format!("{subject} {} {}", if n == 1 { "is" } else { "are" }, change.effect_of_restore()));
+        }
     }
-    parts
-        .extend((yours.is_empty() && unlisted == 0 && !present_lost).then(|| "none of your objects change".to_owned()));
-    parts.extend((!others.is_empty()).then(|| count(others.len(), "system object changes", "system objects change")));
-    parts.extend((unlisted > 0).then(|| format!("{unlisted} more are not listed")));
-    parts
-        .extend(present_lost.then(|| {
-            "later writes are not known, because the cluster's current data is lost or unreadable".to_owned()
-        }));
+    if yours.is_empty() && unlisted == 0 && !present_lost {
+        parts.push("none of your objects change".to_owned());
+    }
+    if !others.is_empty() {
+        parts.push(count(others.len(), "system object changes", "system objects change"));
+    }
+    if unlisted > 0 {
+        parts.push(format!("{unlisted} more are not listed"));
+    }
+    if present_lost {
+        parts.push("later writes are not known, because the cluster's current data is lost or unreadable".to_owned());
+    }
     let last = parts.pop().unwrap_or_default();
     if parts.is_empty() { last } else { format!("{}, and {last}", parts.join(", ")) }
 }
@@ -184,11 +189,11 @@ impl Report {
 
 /// The objects that were lost when the rollback copy was restored. If the run restored an earlier state and was not rolled back, the
 /// objects that the restore discarded.
-pub(super) fn lost(steps: &[StepReport], turned: bool) -> Option<Lost> {
+pub(super) fn lost(steps: &[StepReport], was_rolled_back: bool) -> Option<Lost> {
     let proof_of = |kind| steps.iter().find(|step| step.kind == Some(kind)).and_then(StepReport::proof);
     let (proof, given_up) = match proof_of(StepKind::PutBack) {
         Some(proof) => (proof, false),
-        None if !turned => (proof_of(StepKind::Restore)?, true),
+        None if !was_rolled_back => (proof_of(StepKind::Restore)?, true),
         None => return None,
     };
     let mut lost = serde_json::from_value(proof.clone()).unwrap_or_else(|_| incomplete_list(proof));

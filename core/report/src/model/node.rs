@@ -1,3 +1,7 @@
+//! The report of a run on one node, built from the node's plan and journal.
+//! Several fields have the names that the released JSON format gives them: `turn` is the decision to roll back, `way_back` is the
+//! planned rollback, and `gates` are health checks.
+
 use belay_checks::Acceptance;
 use belay_engine::{DnsProbe, EndState, Event, LeftOpen, Record, RunState, WatchedSite};
 use belay_facts::{Destination, Digest, K3sVersion, Span};
@@ -11,7 +15,15 @@ use super::{
 };
 use crate::quantity;
 
+/// How many of the last lines of K3s' log a report includes.
 const LOG_LINES: usize = 200;
+
+/// The issues that the health checks found, and when they found them.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct IssueReading {
+    pub at: jiff::Timestamp,
+    pub issues: Vec<LeftOpen>,
+}
 
 /// The report of a run on one node.
 #[derive(Clone, Debug, PartialEq)]
@@ -24,32 +36,42 @@ pub struct NodeReport {
     pub from: K3sVersion,
     pub to: K3sVersion,
     pub plan: Digest,
+    /// The headline, the cause and the open issues, in one text.
     pub verdict: String,
     pub headline: String,
     pub cause: Option<String>,
     pub end: Option<EndReport>,
     pub exit_code: Option<u8>,
+    /// What the user should do next, in order.
     pub next: Vec<String>,
+    /// The issues that still need attention after the run.
     pub left_open: Vec<LeftOpen>,
-    pub last_look: Option<(jiff::Timestamp, Vec<LeftOpen>)>,
-    pub last_changed: Option<(jiff::Timestamp, Vec<LeftOpen>)>,
+    /// The last check of the add-ons, with the problems that remained.
+    pub(crate) last_add_on_check: Option<IssueReading>,
+    /// The last check for objects that are unhealthy after their owners changed them.
+    pub(crate) last_changed_objects_check: Option<IssueReading>,
     pub started: Option<jiff::Timestamp>,
     pub took: Option<Span>,
     /// The steps of the plan, followed by those of the rollback if there was one.
     pub steps: Vec<StepReport>,
+    /// Every result of a health check.
     pub gates: Vec<GateReport>,
+    /// When and why the rollback started. `None` if there was no rollback.
     pub turn: Option<TurnReport>,
-    /// Why the binary-only rollback failed, so that the datastore was restored.
+    /// The fallback: when and why a binary-only rollback failed, so that the datastore was restored as well.
     pub fall: Option<TurnReport>,
-    /// The rollback mode that was used, if the new version may have written to the datastore. After a failed binary-only rollback it is
-    /// `keep`.
+    /// The rollback mode that was actually used: `Keep` if the datastore was restored, even as a fallback, or `Binary`. `None` if
+    /// there was no rollback, the new version never ran, or the node has no rollback copy, as on an agent.
     pub went_back_by: Option<RollbackMode>,
     pub api: ApiGap,
     pub dns: Option<DnsProbe>,
+    /// The rollback as it was planned.
     pub way_back: RollbackPlan,
     /// The backup or copy that this run restores; `None` if it restores nothing.
     pub restore: Option<RestoreSource>,
+    /// The downtime and duration that the plan predicted.
     pub expect: Expect,
+    /// The verification record of the run's backup.
     pub receipt: Option<Receipt>,
     /// Where the backup was copied to, on another machine if possible.
     pub copied: Option<String>,
@@ -58,6 +80,7 @@ pub struct NodeReport {
     pub stays: Vec<String>,
     pub artifacts: Vec<Artifact>,
     pub accepted: Vec<Acceptance>,
+    /// How the Ingress routes responded.
     pub sites: Vec<WatchedSite>,
     /// What the new version does differently. `None` if the run did not get to the end of its soak.
     pub changes: Option<Changes>,
@@ -78,16 +101,24 @@ impl NodeReport {
     /// K3s logged.
     #[must_use]
     pub fn from_journal(plan: &NodePlan, records: &[Record], log: &str) -> Self {
-        let mut turns = records.iter().enumerate().filter(|(_, record)| matches!(record.event, Event::Turn { .. }));
-        let (turn_at, fall_at) = (turns.next().map(|(index, _)| index), turns.next().map(|(index, _)| index));
-        let mut steps = step::steps(plan, records, turn_at);
+        // The first `Turn` record starts the rollback, and a second one starts the fallback.
+        let mut turn_indices = records
+            .iter()
+            .enumerate()
+            .filter(|(_, record)| matches!(record.event, Event::Turn { .. }))
+            .map(|(index, _)| index);
+        let rollback_index = turn_indices.next();
+        let fallback_index = turn_indices.next();
+        let mut steps = step::steps(plan, records, rollback_index);
         let gates = gate::gates(&steps, records);
         gate::summarise(&mut steps, &gates);
-        let turn = turn::turn(records, turn_at, &gates);
-        let fall = turn::turn(records, fall_at, &gates);
-        let went_back_by = turn::class(plan.way_back.class, &steps);
+        let rollback = turn::rollback_started_by(records, rollback_index, &gates);
+        let fallback = turn::rollback_started_by(records, fallback_index, &gates);
+        let used_rollback_mode = turn::used_rollback_mode(plan.way_back.class, &steps);
         let end = journal::end(records);
-        let is_requested = records.iter().any(|record| matches!(record.event, Event::Resumed { back: true, .. }));
+        let was_rollback_requested =
+            records.iter().any(|record| matches!(record.event, Event::Resumed { back: true, .. }))
+                || rollback.as_ref().is_some_and(|rollback| rollback.asked);
         let mut report = Self {
             run: plan.id.clone(),
             cluster: plan.cluster.id.clone(),
@@ -100,23 +131,21 @@ impl NodeReport {
             verdict: String::new(),
             headline: String::new(),
             cause: None,
-            exit_code: end
-                .as_ref()
-                .map(|end| end.state.exit_code(is_requested || turn.as_ref().is_some_and(|turn| turn.asked))),
+            exit_code: end.as_ref().map(|end| end.state.exit_code(was_rollback_requested)),
             next: Vec::new(),
             left_open: Vec::new(),
-            last_look: left_open::last_look(records),
-            last_changed: left_open::last_changed(records),
+            last_add_on_check: left_open::last_add_on_check(records),
+            last_changed_objects_check: left_open::last_changed_objects_check(records),
             started: records.first().map(|record| record.at),
             took: records.first().zip(records.last()).map(|(first, last)| quantity::between(first.at, last.at)),
-            api: api::api(records, turn_at, &steps),
+            api: api::api(records, rollback_index, &steps),
             dns: dns::dns(records),
             way_back: plan.way_back.clone(),
             restore: plan.restore.clone(),
             expect: plan.expect.clone(),
             receipt: receipt::receipt(&steps),
             copied: receipt::copy_path(&steps),
-            lost: lost::lost(&steps, turn_at.is_some()),
+            lost: lost::lost(&steps, rollback_index.is_some()),
             stays: receipt::kept_files(&steps),
             artifacts: plan.artifacts.clone(),
             accepted: plan.accepted.clone(),
@@ -132,9 +161,9 @@ impl NodeReport {
             end,
             steps,
             gates,
-            turn,
-            fall,
-            went_back_by,
+            turn: rollback,
+            fall: fallback,
+            went_back_by: used_rollback_mode,
         };
         report.log.reverse();
         if !plan.goal.is_on_clone() {
@@ -154,10 +183,14 @@ impl NodeReport {
     #[must_use]
     pub fn guard_sentence(&self) -> Option<String> {
         let is_done = |kind| self.begun(kind).is_some_and(|step| step.state == StepOutcome::Done);
-        let is_on_its_way = self.goal == Goal::Upgrade && self.end.is_none() && self.turn.is_none();
-        let goes_back = is_on_its_way && is_done(StepKind::Stop) && self.begun(StepKind::Gate).is_none();
-        let guard = self.begun(StepKind::ArmGuard).filter(|_| goes_back)?;
-        let lease = guard.proof_of::<belay_steps::ArmGuard>().map(|proof| crate::planned_duration(proof.lease));
+        let is_upgrading = self.goal == Goal::Upgrade && self.end.is_none() && self.turn.is_none();
+        let will_roll_back = is_upgrading && is_done(StepKind::Stop) && self.begun(StepKind::Gate).is_none();
+        if !will_roll_back {
+            return None;
+        }
+        let arm_watchdog = self.begun(StepKind::ArmGuard)?;
+        // The lease is how long the watchdog waits for a request from Belay before it rolls back.
+        let lease = arm_watchdog.proof_of::<belay_steps::ArmGuard>().map(|proof| crate::planned_duration(proof.lease));
         let when = lease.map_or_else(String::new, |lease| format!(" {lease} after the interruption"));
         Some(format!("Unless you resume, {} rolls back automatically{when}, and may have done so already.", self.node))
     }
@@ -170,20 +203,25 @@ impl NodeReport {
 
     /// The most recently started step, unless an earlier Belay process started it.
     pub(crate) fn latest_step(&self) -> Option<&StepReport> {
-        let began = |step: &&StepReport| step.attempts.last().map(|attempt| attempt.started);
-        self.steps.iter().max_by_key(began).filter(|step| began(step) >= self.resumes.last().map(|resume| resume.at))
+        let start_time = |step: &&StepReport| step.attempts.last().map(|attempt| attempt.started);
+        self.steps
+            .iter()
+            .max_by_key(start_time)
+            .filter(|step| start_time(step) >= self.resumes.last().map(|resume| resume.at))
     }
 
+    /// The reason for the end of the run; empty while it is unfinished.
     pub(crate) fn why(&self) -> &str {
         self.end.as_ref().map_or("", |end| &end.why)
     }
 
-    /// The node's duration, without its preparation and its wait for other nodes. `None` if its turn never came.
+    /// How long the run worked on this node, without the preparation and the wait for other nodes. `None` if the run did not get to
+    /// this node. Here "turn" is the node's place in the order of the plan, and has nothing to do with a rollback.
     #[must_use]
     pub fn turn_took(&self) -> Option<Span> {
         use belay_plan::StepKind::{ArmGuard, Baseline, Stop};
-        let mut begun = self.steps.iter().filter(|step| !step.back && step.state != StepOutcome::NotReached);
-        let first = begun.find(|step| matches!(step.kind, Some(Baseline | ArmGuard | Stop)))?;
+        let mut started_steps = self.steps.iter().filter(|step| !step.back && step.state != StepOutcome::NotReached);
+        let first = started_steps.find(|step| matches!(step.kind, Some(Baseline | ArmGuard | Stop)))?;
         Some(quantity::between(first.started?, self.journal.last?))
     }
 
@@ -203,7 +241,8 @@ impl NodeReport {
         }
     }
 
-    /// A sort key for how urgently the node needs attention.
+    /// A sort key for how urgently the node needs attention; higher is more urgent. Among nodes of equal rank, the one that caused
+    /// the rollback is more urgent.
     #[must_use]
     pub fn urgency(&self) -> (u8, bool) {
         let rank = match self.state() {

@@ -97,20 +97,23 @@ impl StepOutcome {
 impl StepReport {
     /// Since when the step has been running, and why it is repeated; `None` if it has not begun, or has ended.
     pub(super) fn under_way(&self) -> Option<String> {
-        let (present, earlier) = self.attempts.split_last().filter(|_| self.state == StepOutcome::Unknown)?;
-        let failed = earlier.last().and_then(|attempt| attempt.fault.as_ref());
-        let again = failed.map_or_else(String::new, |fault| {
+        if self.state != StepOutcome::Unknown {
+            return None;
+        }
+        let (current, earlier) = self.attempts.split_last()?;
+        let last_fault = earlier.last().and_then(|attempt| attempt.fault.as_ref());
+        let retry_note = last_fault.map_or_else(String::new, |fault| {
             format!(
                 " This is attempt {}; the last one failed: {}.",
-                present.number,
+                current.number,
                 fault.message.trim_end_matches('.')
             )
         });
         Some(format!(
-            "{}: the step \"{}\" started at {} UTC.{again}",
+            "{}: the step \"{}\" started at {} UTC.{retry_note}",
             self.node,
             self.title(),
-            crate::clock(present.started)
+            crate::clock(current.started)
         ))
     }
 
@@ -177,7 +180,10 @@ impl StepReport {
     /// raw result with its step.
     #[must_use]
     pub fn proof_of<S: StepType>(&self) -> Option<S::Proof> {
-        stored::read::<S>(&self.id, self.proof().filter(|_| self.kind == Some(S::KIND))?).ok()?
+        if self.kind != Some(S::KIND) {
+            return None;
+        }
+        stored::read::<S>(&self.id, self.proof()?).ok()?
     }
 
     /// The fault of the last attempt.
@@ -204,13 +210,13 @@ impl StepReport {
 }
 
 /// All steps of the plan, those of the rollback if there was one, and any other steps that the journal names.
-pub(super) fn steps(plan: &NodePlan, records: &[Record], turn_at: Option<usize>) -> Vec<StepReport> {
+pub(super) fn steps(plan: &NodePlan, records: &[Record], rollback_index: Option<usize>) -> Vec<StepReport> {
     let mut steps: Vec<StepReport> = plan.steps().map(|step| StepReport::from_plan(step, false)).collect();
-    for reached in records.iter().filter_map(turning_point) {
+    for reached in records.iter().filter_map(progress_at_rollback) {
         steps.extend(plan.inverse(reached).iter().map(|step| StepReport::from_plan(step, true)));
     }
     for (index, record) in records.iter().enumerate() {
-        let back = turn_at.is_some_and(|turn| index > turn);
+        let back = rollback_index.is_some_and(|rollback_start| index > rollback_start);
         match &record.event {
             Event::Intent { step, attempt } => {
                 let attempt = Attempt::started(record, *attempt, record.at);
@@ -250,7 +256,7 @@ pub(super) fn steps(plan: &NodePlan, records: &[Record], turn_at: Option<usize>)
 }
 
 /// How far the run had progressed, if this record started a rollback.
-fn turning_point(record: &Record) -> Option<Reached> {
+fn progress_at_rollback(record: &Record) -> Option<Reached> {
     match &record.event {
         Event::Turn { reached, .. } => Some(*reached),
         _ => None,

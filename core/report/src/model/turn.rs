@@ -1,3 +1,5 @@
+//! When and why a rollback started. The journal and the JSON format call that decision a `turn`.
+
 use belay_engine::{Event, Fault, Record, Verdict};
 use belay_facts::{ErrorCode, Span};
 use belay_plan::{Reached, RollbackMode, StepKind};
@@ -12,11 +14,13 @@ use crate::quantity;
 #[serde(rename_all = "kebab-case")]
 pub struct TurnReport {
     pub at: Timestamp,
+    /// How far the run had progressed, which determines what the rollback must undo.
     pub reached: Reached,
     /// A user asked for it.
     pub asked: bool,
     /// How a user or a policy halted the run, if that was the reason. In that case the run did not reach its goal, but nothing failed.
     pub halted: Option<String>,
+    /// The ID of the step that failed, if one did.
     pub step: Option<String>,
     pub code: ErrorCode,
     pub why: String,
@@ -41,8 +45,13 @@ impl TurnReport {
     }
 }
 
-pub(super) fn turn(records: &[Record], turn_at: Option<usize>, gates: &[GateReport]) -> Option<TurnReport> {
-    let record = records.get(turn_at?)?;
+/// Describes the rollback that the record at `record_index` started. `None` if that is not a `Turn` record.
+pub(super) fn rollback_started_by(
+    records: &[Record],
+    record_index: Option<usize>,
+    gates: &[GateReport],
+) -> Option<TurnReport> {
+    let record = records.get(record_index?)?;
     let Event::Turn { reached, cause } = &record.event else { return None };
     let is_cause = |gate: &&GateReport| cause.step.as_ref() == Some(&gate.step) && gate.answer.verdict != Verdict::Yes;
     // Health checks run again after a resume. Only the last result of each counts.
@@ -50,7 +59,7 @@ pub(super) fn turn(records: &[Record], turn_at: Option<usize>, gates: &[GateRepo
         let is_same = |other: &&GateReport| other.step == gate.step && other.answer.name == gate.answer.name;
         gates.iter().rfind(is_same).is_some_and(|last| std::ptr::eq(last, *gate))
     };
-    let last = records.iter().skip(turn_at?).rfind(|later| matches!(later.event, Event::Gate { .. }));
+    let last_gate_record = records.iter().skip(record_index?).rfind(|later| matches!(later.event, Event::Gate { .. }));
     Some(TurnReport {
         at: record.at,
         reached: *reached,
@@ -61,13 +70,13 @@ pub(super) fn turn(records: &[Record], turn_at: Option<usize>, gates: &[GateRepo
         why: cause.why.clone(),
         fault: cause.fault.clone(),
         gates: gates.iter().filter(is_cause).filter(is_last).cloned().collect(),
-        back_after: last.map(|last| duration_between(record, last)),
+        back_after: last_gate_record.map(|last| duration_between(record, last)),
     })
 }
 
 /// The rollback mode, derived from the steps that started and not from the plan. `None` if only the binary was restored and the new
 /// version had never run, because nothing could be lost then.
-pub(super) fn class(planned: RollbackMode, steps: &[StepReport]) -> Option<RollbackMode> {
+pub(super) fn used_rollback_mode(planned: RollbackMode, steps: &[StepReport]) -> Option<RollbackMode> {
     let has_begun =
         |kind| steps.iter().any(|step| step.back && step.kind == Some(kind) && step.state != StepOutcome::NotReached);
     if has_begun(StepKind::PutBack) {

@@ -1,3 +1,5 @@
+//! Finds the periods in which nobody probed the API, because the run was interrupted and not yet resumed.
+
 use std::collections::BTreeSet;
 
 use belay_engine::{Event, Record};
@@ -20,26 +22,27 @@ pub struct Unmeasured {
     pub down: bool,
 }
 
+/// Returns one period for each resume. A record's generation identifies the Belay process that wrote it.
 pub(super) fn unmeasured(records: &[Record], steps: &[StepReport]) -> Vec<Unmeasured> {
-    let measured: BTreeSet<u64> = records
+    let generations_with_results: BTreeSet<u64> = records
         .iter()
         .filter(|record| matches!(record.event, Event::Measured { .. }))
         .map(|record| record.generation)
         .collect();
     let kind = |id: &str| steps.iter().find(|step| step.id == id).and_then(|step| step.kind);
-    let mut found = Vec::new();
-    let mut began = None;
+    let mut periods = Vec::new();
+    let mut process_start = None;
     let mut down = false;
     let mut last: Option<&Record> = None;
     for record in records {
         match &record.event {
             Event::Resumed { .. } => {
-                if let (Some(began), Some(last)) = (began, last) {
-                    let killed = !measured.contains(&last.generation);
-                    let from = if killed { began } else { last.at };
-                    found.push(Unmeasured { from, until: record.at, killed, down });
+                if let (Some(process_start), Some(last)) = (process_start, last) {
+                    let killed = !generations_with_results.contains(&last.generation);
+                    let from = if killed { process_start } else { last.at };
+                    periods.push(Unmeasured { from, until: record.at, killed, down });
                 }
-                began = Some(record.at);
+                process_start = Some(record.at);
             }
             Event::Intent { step, .. } if matches!(kind(step), Some(StepKind::Stop | StepKind::Reboot)) => down = true,
             Event::Outcome { step, ok: true, .. } if matches!(kind(step), Some(StepKind::Start | StepKind::Reboot)) => {
@@ -47,8 +50,8 @@ pub(super) fn unmeasured(records: &[Record], steps: &[StepReport]) -> Vec<Unmeas
             }
             _ => {}
         }
-        began = began.or(Some(record.at));
+        process_start = process_start.or(Some(record.at));
         last = Some(record);
     }
-    found
+    periods
 }

@@ -44,7 +44,8 @@ pub(super) struct TrackedObject {
     pub source: Option<String>,
 }
 
-/// The workloads by namespace and by a label of their pods. `None` stands for any label.
+/// The workloads by namespace and by a label of their pods. The key without a label holds all workloads of the namespace, which is
+/// what an empty selector matches.
 type LabelIndex<'a> = BTreeMap<(&'a str, Option<(&'a str, &'a str)>), BTreeSet<String>>;
 
 impl TrackedObject {
@@ -90,18 +91,18 @@ impl Snapshot {
 
     /// Adds the dependencies that are expressed through labels and annotations.
     fn add_indirect_uses(&mut self, objects: &[(String, Value)], index: &LabelIndex) {
-        let in_traefik =
+        let traefik_name =
             |name: &String| format!("{}@kubernetescrd", name.trim_start_matches("Middleware ").replace('/', "-"));
         let middlewares: BTreeMap<String, String> =
-            self.names_of_kind("Middleware").map(|it| (in_traefik(it), it.clone())).collect();
+            self.names_of_kind("Middleware").map(|it| (traefik_name(it), it.clone())).collect();
         for (kind, object) in objects {
             let name = name_of(kind, object);
             match kind.as_str() {
                 "Service" if labels(object, "/spec/selector").next().is_some() => {
-                    self.add_uses(&name, selected(index, object, "/spec/selector"));
+                    self.add_uses(&name, selected_workloads(index, object, "/spec/selector"));
                 }
                 "NetworkPolicy" if items(object, "/spec/podSelector/matchExpressions").next().is_none() => {
-                    for workload in selected(index, object, "/spec/podSelector/matchLabels") {
+                    for workload in selected_workloads(index, object, "/spec/podSelector/matchLabels") {
                         self.add_uses(&workload, [name.clone()]);
                     }
                 }
@@ -169,12 +170,12 @@ fn charts_by_release(objects: &[(String, Value)]) -> BTreeMap<(&str, &str), Stri
 /// A rollout that waits for a manual action does not count, because it may never finish.
 fn is_rolling_out(workload: &Value) -> bool {
     let number = |pointer| workload.pointer(pointer).and_then(Value::as_u64).unwrap_or(0);
-    let waits = text(workload, "/spec/updateStrategy/type") == "OnDelete"
+    let needs_manual_action = text(workload, "/spec/updateStrategy/type") == "OnDelete"
         || number("/spec/updateStrategy/rollingUpdate/partition") > 0
         || workload.pointer("/spec/paused") == Some(&Value::Bool(true));
     let has_old_pods = number("/status/updatedReplicas") < number("/status/replicas")
         || number("/status/updatedNumberScheduled") < number("/status/currentNumberScheduled");
-    !waits && (has_old_pods || number("/status/observedGeneration") < number("/metadata/generation"))
+    !needs_manual_action && (has_old_pods || number("/status/observedGeneration") < number("/metadata/generation"))
 }
 
 fn label_index<'a>(objects: &'a [(String, Value)], pods: &'a [PodState]) -> LabelIndex<'a> {
@@ -193,7 +194,7 @@ fn label_index<'a>(objects: &'a [(String, Value)], pods: &'a [PodState]) -> Labe
 }
 
 /// The workloads in the object's namespace whose pods have all labels of its selector.
-fn selected<'a>(index: &LabelIndex<'a>, object: &'a Value, selector: &str) -> Vec<String> {
+fn selected_workloads<'a>(index: &LabelIndex<'a>, object: &'a Value, selector: &str) -> Vec<String> {
     let namespace = text(object, "/metadata/namespace");
     let sets: Option<Vec<_>> =
         labels(object, selector).map(Some).chain([None]).map(|it| index.get(&(namespace, it))).collect();
