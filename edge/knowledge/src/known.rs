@@ -1,3 +1,5 @@
+//! Combines Belay's knowledge (its rules, release data and advisories) from all sources on this machine.
+
 use std::path::Path;
 
 use belay_checks::Knowledge;
@@ -20,17 +22,17 @@ pub struct Known {
 impl Known {
     /// Adds the installed bundles and the OSV files to the built-in knowledge. Each unusable source produces a note.
     #[must_use]
-    pub fn load(state: &Path, build: Knowledge, today: Date) -> Self {
+    pub fn load(state: &Path, built_in: Knowledge, today: Date) -> Self {
         let mut known = match KnowledgeStore::in_state_dir(state) {
-            Ok(store) => Self::with_bundles(&store, build, today),
-            Err(error) => Self { notes: vec![unused_note(&error)], knowledge: build, age: None },
+            Ok(store) => Self::with_bundles(&store, built_in, today),
+            Err(error) => Self { notes: vec![unused_note(&error)], knowledge: built_in, age: None },
         };
         known.notes.extend(OsvFiles::add_to(&mut known.knowledge.advisories));
         known
     }
 
-    pub(crate) fn with_bundles(store: &KnowledgeStore, build: Knowledge, today: Date) -> Self {
-        let mut knowledge = build;
+    pub(crate) fn with_bundles(store: &KnowledgeStore, built_in: Knowledge, today: Date) -> Self {
+        let mut knowledge = built_in;
         let mut notes = Vec::new();
         for found in store.installed() {
             match found {

@@ -1,10 +1,12 @@
+//! Reads the security advisories that the user supplies, in the OSV (Open Source Vulnerability) JSON format.
+
 use std::fs::{self, File};
 use std::io::{ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 
 use belay_checks::{Advisories, OsvRecord};
 
-const USUAL_PLACE: &str = "/etc/belay/advisories.d";
+const DEFAULT_DIRECTORY: &str = "/etc/belay/advisories.d";
 const VARIABLE: &str = "BELAY_ADVISORIES";
 /// In bytes, for one file. A record has a few KiB, and all of Go's database about 10 MiB.
 const MAX_SIZE: u64 = 16 * 1024 * 1024;
@@ -27,31 +29,34 @@ impl OsvFiles {
     pub(crate) fn add_to(list: &mut Advisories) -> Vec<String> {
         match std::env::var_os(VARIABLE).filter(|named| !named.is_empty()) {
             Some(named) => Self::add_from(Path::new(&named), list),
-            None if fs::metadata(USUAL_PLACE).is_err_and(|error| error.kind() == ErrorKind::NotFound) => Vec::new(),
-            None => Self::add_from(Path::new(USUAL_PLACE), list),
+            None if fs::metadata(DEFAULT_DIRECTORY).is_err_and(|error| error.kind() == ErrorKind::NotFound) => {
+                Vec::new()
+            }
+            None => Self::add_from(Path::new(DEFAULT_DIRECTORY), list),
         }
     }
 
-    /// `place` is a directory, or one file of any name.
-    fn add_from(place: &Path, list: &mut Advisories) -> Vec<String> {
+    /// `location` is a directory, or one file of any name.
+    fn add_from(location: &Path, list: &mut Advisories) -> Vec<String> {
         let mut files = Self::default();
-        if place.is_dir() {
-            files.read_directory(place)
+        if location.is_dir() {
+            files.read_directory(location)
         } else {
-            files.read_file(place)
+            files.read_file(location)
         }
         let Self { records, mut notes, entries } = files;
         list.own_records = list.add_osv(&records);
         if notes.len() > MAX_NOTES {
             let more = notes.split_off(MAX_NOTES).len();
-            notes.push(format!("the same applies to {more} more in {}", place.display()));
+            notes.push(format!("the same applies to {more} more in {}", location.display()));
         }
         if entries > MAX_ENTRIES {
-            let place = place.display();
-            notes.push(format!("{place} has more than {MAX_ENTRIES} files and folders, and the rest is not used"));
+            let location = location.display();
+            notes.push(format!("{location} has more than {MAX_ENTRIES} files and folders, and the rest is not used"));
         } else if list.own_records == 0 && !records.is_empty() {
-            let place = place.display();
-            notes.push(format!("no advisory in {place} refers to a Go module in K3s, such as github.com/k3s-io/k3s"));
+            let location = location.display();
+            notes
+                .push(format!("no advisory in {location} refers to a Go module in K3s, such as github.com/k3s-io/k3s"));
         }
         notes
     }

@@ -1,3 +1,5 @@
+//! Fetches a knowledge bundle, which is a file with newer rules and release data, and verifies its minisign signature.
+
 use std::ffi::OsString;
 use std::io::ErrorKind;
 
@@ -55,7 +57,7 @@ impl SignedBundle {
     pub(crate) fn open(
         &self,
         project: Option<&TrustedKey>,
-        users: Option<&TrustedKey>,
+        user_key: Option<&TrustedKey>,
     ) -> Result<(Bundle, Signer), BundleError> {
         let from = || self.from.clone();
         let signature = Signature::decode(&self.signature).map_err(|error| BundleError::NoSignature {
@@ -66,7 +68,7 @@ impl SignedBundle {
             Some(key) => key.verify(&self.text, &signature),
             None => Err("this build of Belay has no such key".to_owned()),
         };
-        let signer = match (by_project, users) {
+        let signer = match (by_project, user_key) {
             (Ok(()), _) => Signer::Project,
             (Err(why), None) => {
                 return Err(BundleError::WrongSignature { from: from(), keys: "the project's key", why });

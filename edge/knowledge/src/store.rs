@@ -41,12 +41,12 @@ struct InstalledFile {
 
 /// The two bundles that a store can have.
 #[derive(Clone, Copy)]
-enum Place {
+enum BundleKind {
     Project,
     Other,
 }
 
-impl Place {
+impl BundleKind {
     const fn file(self) -> &'static str {
         match self {
             Self::Project => "project.json",
@@ -72,7 +72,7 @@ impl KnowledgeStore {
     /// Reads and verifies the installed bundles, the project's first. If one is unusable, the other is still returned.
     #[must_use]
     pub fn installed(&self) -> Vec<Result<Installed, BundleError>> {
-        [Place::Project, Place::Other].into_iter().filter_map(|place| self.read(place).transpose()).collect()
+        [BundleKind::Project, BundleKind::Other].into_iter().filter_map(|kind| self.read(kind).transpose()).collect()
     }
 
     /// Installs a bundle. `key` is a key that the user trusts besides the project's.
@@ -94,13 +94,12 @@ impl KnowledgeStore {
         if today.tomorrow().is_ok_and(|tomorrow| bundle.date > tomorrow) {
             return Err(BundleError::Ahead { from: from(), date: bundle.date });
         }
-        let place = if signer == Signer::Project { Place::Project } else { Place::Other };
+        let kind = if signer == Signer::Project { BundleKind::Project } else { BundleKind::Other };
         // An installed bundle that cannot be used may be replaced.
-        let there = self.read(place).ok().flatten();
-        if let Some(there) = &there {
-            ensure_newer(&bundle, &signer, there, allow_older, &signed.from)?;
+        if let Ok(Some(current)) = self.read(kind) {
+            ensure_newer(&bundle, &signer, &current, allow_older, &signed.from)?;
         }
-        let project = if signer == Signer::Project { None } else { self.read(Place::Project).ok().flatten() };
+        let project = if signer == Signer::Project { None } else { self.read(BundleKind::Project).ok().flatten() };
         let base =
             project.map_or_else(|| build.clone(), |project| build.clone().with(&project.bundle, Signer::Project).0);
         let (_, clashes) = base.with(&bundle, signer.clone());
@@ -113,12 +112,12 @@ impl KnowledgeStore {
             installed_on: today,
             key: match &signer {
                 Signer::Project => None,
-                Signer::Other(word) => Some(word.clone()),
+                Signer::Other(signer_key) => Some(signer_key.clone()),
             },
             signature: signed.signature.clone(),
             bundle: signed.text.clone(),
         };
-        let path = self.directory.join(place.file());
+        let path = self.directory.join(kind.file());
         let json = serde_json::to_vec_pretty(&content)
             .map_err(|error| BundleError::Damaged { path: path.display().to_string(), why: error.to_string() })?;
         durable::create_dir(&self.directory, 0o700).map_err(file_error("could not create", &self.directory))?;
@@ -131,19 +130,19 @@ impl KnowledgeStore {
     /// # Errors
     /// If one cannot be removed.
     pub fn remove(&self) -> Result<bool, BundleError> {
-        let mut was_there = false;
-        for place in [Place::Project, Place::Other] {
-            let path = self.directory.join(place.file());
+        let mut has_removed = false;
+        for kind in [BundleKind::Project, BundleKind::Other] {
+            let path = self.directory.join(kind.file());
             if path.symlink_metadata().is_ok() {
                 durable::remove(&path).map_err(file_error("could not remove", &path))?;
-                was_there = true;
+                has_removed = true;
             }
         }
-        Ok(was_there)
+        Ok(has_removed)
     }
 
-    fn read(&self, place: Place) -> Result<Option<Installed>, BundleError> {
-        let path = self.directory.join(place.file());
+    fn read(&self, kind: BundleKind) -> Result<Option<Installed>, BundleError> {
+        let path = self.directory.join(kind.file());
         let damaged = |why: String| BundleError::Damaged { path: path.display().to_string(), why };
         let opened = match std::fs::File::open(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -171,25 +170,27 @@ impl KnowledgeStore {
 fn ensure_newer(
     bundle: &belay_checks::Bundle,
     signer: &Signer,
-    there: &Installed,
+    current: &Installed,
     allow_older: bool,
     from: &str,
 ) -> Result<(), BundleError> {
-    if let (Signer::Other(there), true) = (&there.signer, *signer != there.signer) {
-        return Err(BundleError::OtherKey { there: there.clone() });
+    if let Signer::Other(current_key) = &current.signer
+        && *signer != current.signer
+    {
+        return Err(BundleError::OtherKey { there: current_key.clone() });
     }
-    let (new, old) = (bundle, &there.bundle);
+    let new = bundle;
+    let old = &current.bundle;
     if allow_older || new.digest == old.digest {
         return Ok(());
     }
     if new.serial < old.serial || new.date < old.date {
-        let (there, there_date) = (old.serial, old.date);
         return Err(BundleError::Older {
             from: from.to_owned(),
             serial: new.serial,
             date: new.date,
-            there,
-            there_date,
+            there: old.serial,
+            there_date: old.date,
         });
     }
     if new.serial == old.serial {

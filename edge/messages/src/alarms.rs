@@ -26,7 +26,7 @@ pub enum Topic {
 }
 
 /// Updates the unresolved alerts with this message, and returns the message to send to heartbeat monitors.
-pub(crate) fn with_standing_alarms(state: &Path, topic: Topic, message: &Message) -> Message {
+pub(crate) fn with_unresolved_alerts(state: &Path, topic: Topic, message: &Message) -> Message {
     let path = state.join("alarms.json");
     let before: BTreeMap<Topic, String> = state_file::read(&path);
     let mut alarms = before.clone();
@@ -59,7 +59,7 @@ mod tests {
             let (run, state_name, next) = (String::new(), String::new(), Vec::new());
             let message =
                 Message { event: "ended", run, state: state_name, code: None, text: text.to_owned(), next, level };
-            let heard = with_standing_alarms(state, topic, &message);
+            let heard = with_unresolved_alerts(state, topic, &message);
             (heard.level, heard.text)
         };
         assert_eq!(heard(Topic::Policy, Level::Bad, "blocked").0, Level::Bad);

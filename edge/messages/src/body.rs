@@ -12,16 +12,16 @@ const CHAT_BYTES: usize = 2000;
 /// ntfy turns a longer message into an attachment.
 const NTFY_BYTES: usize = 4096;
 
-/// Formats the full text with `written` and truncates it to `limit` bytes. The suggested next steps are preserved if possible.
-fn shortened(message: &Message, limit: usize, written: impl Fn(&str) -> String) -> String {
+/// Formats the full text with `escape` and truncates it to `limit` bytes. The suggested next steps are preserved if possible.
+fn shortened(message: &Message, limit: usize, escape: impl Fn(&str) -> String) -> String {
     const CUT: &str = "… (belay report has the rest)";
-    let whole = written(&message.whole_text());
-    if whole.len() <= limit {
-        return whole;
+    let full_text = escape(&message.whole_text());
+    if full_text.len() <= limit {
+        return full_text;
     }
-    let begin = |text: &str, bytes| (0..=bytes).rev().find_map(|end| text.get(..end)).unwrap_or_default().to_owned();
-    let next = begin(&written(&Message { text: String::new(), ..message.clone() }.whole_text()), limit / 2);
-    format!("{}{CUT}{next}", begin(&written(&message.text), limit.saturating_sub(next.len() + CUT.len())))
+    let prefix = |text: &str, bytes| (0..=bytes).rev().find_map(|end| text.get(..end)).unwrap_or_default().to_owned();
+    let next = prefix(&escape(&Message { text: String::new(), ..message.clone() }.whole_text()), limit / 2);
+    format!("{}{CUT}{next}", prefix(&escape(&message.text), limit.saturating_sub(next.len() + CUT.len())))
 }
 
 fn json_header() -> Vec<(&'static str, String)> {
@@ -41,12 +41,12 @@ pub(crate) struct WebRequest {
 pub(crate) fn request(kind: Kind, mut url: Url, message: &Message) -> Option<WebRequest> {
     let (headers, body) = match kind {
         Kind::Healthchecks => {
-            let last = match message.level {
+            let suffix = match message.level {
                 Level::Began => Some("start"),
                 Level::Routine | Level::Good => None,
                 Level::Bad => Some("fail"),
             };
-            url.path_segments_mut().ok()?.pop_if_empty().extend(last);
+            url.path_segments_mut().ok()?.pop_if_empty().extend(suffix);
             (Vec::new(), message.whole_text())
         }
         _ if !is_news(message) => return None,

@@ -1,3 +1,5 @@
+//! Sends a notification to each recipient, over HTTP, by mail or through a command.
+
 use std::path::Path;
 use std::time::Duration;
 
@@ -7,14 +9,14 @@ use reqwest::redirect::Policy;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
-use super::alarms::{Topic, with_standing_alarms};
+use super::alarms::{Topic, with_unresolved_alerts};
 use super::body::{is_news, request};
 use super::mail::send_mail;
 use super::message::Message;
 use super::recipient::{Kind, Recipient};
 
 /// The timeout for one delivery. The end of a run waits for the deliveries.
-const WITHIN: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of delivering a message to one recipient.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,22 +38,22 @@ pub async fn deliver_about(state: &Path, topic: Topic, recipients: &[Recipient],
     if !recipients.iter().any(Recipient::watches_for_silence) {
         return deliver(recipients, message).await;
     }
-    deliver_each(recipients, message, &with_standing_alarms(state, topic, message)).await
+    deliver_each(recipients, message, &with_unresolved_alerts(state, topic, message)).await
 }
 
 async fn deliver_each(recipients: &[Recipient], message: &Message, ping: &Message) -> Vec<Delivery> {
-    let mut sending = JoinSet::new();
+    let mut tasks = JoinSet::new();
     for (index, recipient) in recipients.iter().cloned().enumerate() {
         let message = if recipient.watches_for_silence() { ping } else { message }.clone();
-        sending.spawn(async move {
-            let sent = match tokio::time::timeout(WITHIN, send(&recipient, &message)).await {
+        tasks.spawn(async move {
+            let sent = match tokio::time::timeout(TIMEOUT, send(&recipient, &message)).await {
                 Ok(sent) => sent?,
-                Err(_) => Err(format!("no response within {} s", WITHIN.as_secs())),
+                Err(_) => Err(format!("no response within {} s", TIMEOUT.as_secs())),
             };
             Some((index, Delivery { to: recipient.to_string(), error: sent.err() }))
         });
     }
-    let mut deliveries: Vec<(usize, Delivery)> = sending.join_all().await.into_iter().flatten().collect();
+    let mut deliveries: Vec<(usize, Delivery)> = tasks.join_all().await.into_iter().flatten().collect();
     deliveries.sort_by_key(|(index, _)| *index);
     deliveries.into_iter().map(|(_, delivery)| delivery).collect()
 }
@@ -59,10 +61,10 @@ async fn deliver_each(recipients: &[Recipient], message: &Message, ping: &Messag
 /// Returns `None` if the recipient does not receive this kind of message.
 async fn send(recipient: &Recipient, message: &Message) -> Option<Result<(), String>> {
     match recipient.kind {
-        Kind::Mail if is_news(message) => Some(send_mail(&recipient.url()?, message, WITHIN).await),
+        Kind::Mail if is_news(message) => Some(send_mail(&recipient.url()?, message, TIMEOUT).await),
         Kind::Command if is_news(message) => {
             let text = format!("{}\n{}\n", message.title(), message.whole_text());
-            Some(program::run(&recipient.words(), &text, WITHIN).await.map(|_| ()))
+            Some(program::run(&recipient.words(), &text, TIMEOUT).await.map(|_| ()))
         }
         Kind::Mail | Kind::Command => None,
         kind => {
@@ -78,7 +80,7 @@ async fn send(recipient: &Recipient, message: &Message) -> Option<Result<(), Str
             };
             Some(match post.await {
                 Ok(answer) if answer.status().is_success() && kind == Kind::Healthchecks => {
-                    ping_was_taken(answer).await
+                    check_ping_response(answer).await
                 }
                 Ok(answer) if answer.status().is_success() => Ok(()),
                 Ok(answer) => Err(format!("the server returned {}", answer.status())),
@@ -90,9 +92,9 @@ async fn send(recipient: &Recipient, message: &Message) -> Option<Result<(), Str
 }
 
 /// Healthchecks returns 200 even when it drops a ping, and gives the reason in parentheses.
-async fn ping_was_taken(mut answer: reqwest::Response) -> Result<(), String> {
-    let said = answer.chunk().await.ok().flatten().unwrap_or_default();
-    match String::from_utf8_lossy(&said).trim() {
+async fn check_ping_response(mut answer: reqwest::Response) -> Result<(), String> {
+    let body = answer.chunk().await.ok().flatten().unwrap_or_default();
+    match String::from_utf8_lossy(&body).trim() {
         "OK (not found)" => Err("Healthchecks has no check at this URL; copy the ping URL again".to_owned()),
         "OK (rate limited)" => Err("Healthchecks dropped the ping because of its rate limit".to_owned()),
         _ => Ok(()),

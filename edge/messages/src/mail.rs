@@ -1,3 +1,5 @@
+//! Sends a notification by SMTP.
+
 use std::net::IpAddr;
 use std::time::Duration;
 

@@ -22,7 +22,7 @@ impl SentMessages {
 
     #[must_use]
     pub fn has(&self, text: &str) -> bool {
-        self.texts.iter().any(|told| told == text)
+        self.texts.iter().any(|sent| sent == text)
     }
 
     /// Records a text as sent. If that fails, the notification is sent again.

@@ -31,47 +31,49 @@ pub struct Abandoned {
     pub abandoned: bool,
 }
 
-/// `show` is called with what would be left behind, before the user is asked to confirm.
+/// Abandons the run `requested_id`, or else the one that `choose_run` selects. `show` is called with what would be left
+/// behind, before the user is asked to confirm.
 pub async fn abandon(
     context: &Context,
-    named: Option<&str>,
+    requested_id: Option<&str>,
     mode: Mode,
     show: impl Fn(&Abandoned),
 ) -> Result<Abandoned, Error> {
-    let here = context.state.find(named).ok();
+    let local_run = context.state.find(requested_id).ok();
     // The first node of a reboot may be the one that has stayed down.
-    let reboot = here.as_ref().and_then(|dir| dir.plan().ok()).filter(|plan| plan.goal() == Goal::Reboot);
-    let first = here.as_ref().and_then(|dir| dir.first_node_plan().ok());
-    let node = reboot.as_ref().map_or_else(|| context.node_for(first.as_ref()), |plan| context.server_of(plan));
+    let reboot_plan = local_run.as_ref().and_then(|dir| dir.plan().ok()).filter(|plan| plan.goal() == Goal::Reboot);
+    let first_plan = local_run.as_ref().and_then(|dir| dir.first_node_plan().ok());
+    let node =
+        reboot_plan.as_ref().map_or_else(|| context.node_for(first_plan.as_ref()), |plan| context.server_of(plan));
     ensure_root(node.as_ref())?;
     let mut link = open_link(node.as_ref()).await?;
-    let held = find_open_run(context, &mut link).await?;
-    let run = choose_run(named, held.as_ref(), here.as_ref())?;
-    let held = held.filter(|held| held.run == run);
-    if let Some(held) = held.as_ref().filter(|held| matches!(held.life, Life::Lives | Life::Paused)) {
-        return Err(Error::refused(ErrorCode::RunUnfinished, held).with_hint(held.hint()));
+    let holding = find_open_run(context, &mut link).await?;
+    let run = choose_run(requested_id, holding.as_ref(), local_run.as_ref())?;
+    let holding = holding.filter(|holding| holding.run == run);
+    if let Some(holding) = holding.as_ref().filter(|holding| matches!(holding.life, Life::Lives | Life::Paused)) {
+        return Err(Error::refused(ErrorCode::RunUnfinished, holding).with_hint(holding.hint()));
     }
-    let on_node = match &held {
+    let on_node = match &holding {
         Some(_) => Some(link.abandon(&run, true).await?),
         None => None,
     };
-    let open_here = here.filter(|dir| dir.id() == run);
-    let others = open_here.as_ref().map(|dir| other_nodes(dir, node.as_ref())).unwrap_or_default();
+    let matching_local_run = local_run.filter(|dir| dir.id() == run);
+    let others = matching_local_run.as_ref().map(|dir| other_nodes(dir, node.as_ref())).unwrap_or_default();
     let other_nodes = abandon_on_others(&others, &run, true).await;
-    let foreseen = Abandoned { run: run.clone(), node: on_node, other_nodes, abandoned: false };
-    show(&foreseen);
+    let preview = Abandoned { run: run.clone(), node: on_node, other_nodes, abandoned: false };
+    show(&preview);
     match mode {
-        Mode::Plan | Mode::DryRun => return Ok(foreseen),
+        Mode::Plan | Mode::DryRun => return Ok(preview),
         Mode::Ask => context.screen.ask(&format!("Abandon run {run} permanently?"))?,
         Mode::Yes => {}
     }
-    let on_node = match foreseen.node {
+    let on_node = match preview.node {
         Some(_) => Some(link.abandon(&run, false).await?),
         None => None,
     };
-    let others = if foreseen.other_nodes.is_empty() { &[] } else { others.as_slice() };
+    let others = if preview.other_nodes.is_empty() { &[] } else { others.as_slice() };
     let other_nodes = abandon_on_others(others, &run, false).await;
-    if let Some(dir) = open_here {
+    if let Some(dir) = matching_local_run {
         match end_journal(&dir, "a user ended the run with belay abandon") {
             Ok(()) => {}
             // The run has ended on the node, and only the node matters here.
@@ -96,13 +98,18 @@ pub async fn abandon(
     Ok(Abandoned { run, node: on_node, other_nodes, abandoned: true })
 }
 
-/// The nodes of the run other than `asked`, and how Belay reaches them.
-fn other_nodes(dir: &RunDir, asked: Option<&Destination>) -> Vec<(String, Option<Destination>)> {
+/// The nodes of the run other than `first_node`, and how Belay reaches them.
+fn other_nodes(dir: &RunDir, first_node: Option<&Destination>) -> Vec<(String, Option<Destination>)> {
     let Ok(plan) = dir.plan() else { return Vec::new() };
     let is_reboot = plan.goal() == Goal::Reboot && !plan.is_single_server();
-    let nodes =
-        plan.nodes.into_iter().skip(usize::from(!is_reboot)).filter(|node| !is_reboot || node.ssh.as_ref() != asked);
-    nodes.map(|plan| (plan.node().to_owned(), plan.ssh)).collect()
+    let mut nodes = plan.nodes;
+    if is_reboot {
+        // A multi-node reboot is abandoned through the plan's server, which need not be its first node.
+        nodes.retain(|node| node.ssh.as_ref() != first_node);
+    } else if !nodes.is_empty() {
+        nodes.remove(0);
+    }
+    nodes.into_iter().map(|plan| (plan.node().to_owned(), plan.ssh)).collect()
 }
 
 /// Ends the run on each of these nodes that has not ended it. An unreachable node may be the reason why the user abandons the
@@ -115,7 +122,10 @@ async fn abandon_on_others(
     let mut ended = BTreeMap::new();
     for (node, to) in nodes {
         match abandon_if_open(to.as_ref(), run, dry_run).await {
-            Ok(on_node) => ended.extend(on_node.map(|on_node| (node.clone(), on_node))),
+            Ok(Some(abandonment)) => {
+                ended.insert(node.clone(), abandonment);
+            }
+            Ok(None) => {}
             Err(error) => {
                 let to = to.as_ref().map_or_else(String::new, |to| format!(" --node {to}"));
                 log::warn!(
@@ -130,26 +140,30 @@ async fn abandon_on_others(
 
 async fn abandon_if_open(to: Option<&Destination>, run: &str, dry_run: bool) -> Result<Option<Abandonment>, LinkError> {
     let mut link = open_link(to).await?;
-    match link.held().await?.filter(|held| held.run == run) {
+    match link.held().await?.filter(|holding| holding.run == run) {
         Some(_) => link.abandon(run, dry_run).await.map(Some),
         None => Ok(None),
     }
 }
 
 /// The run that the user named, else the unfinished run on the node, else the last run in the state directory.
-fn choose_run(named: Option<&str>, held: Option<&Holding>, here: Option<&RunDir>) -> Result<String, Error> {
-    let found = match (named, held, here) {
-        (Some(named), Some(held), _) if held.run == named => held.run.clone(),
+fn choose_run(
+    requested_id: Option<&str>,
+    holding: Option<&Holding>,
+    local_run: Option<&RunDir>,
+) -> Result<String, Error> {
+    let found = match (requested_id, holding, local_run) {
+        (Some(requested_id), Some(holding), _) if holding.run == requested_id => holding.run.clone(),
         (Some(_), _, Some(dir)) | (None, None, Some(dir)) => dir.id(),
-        (None, Some(held), _) => held.run.clone(),
-        (Some(named), held, None) => {
+        (None, Some(holding), _) => holding.run.clone(),
+        (Some(requested_id), holding, None) => {
             let error = Error::refused(
                 ErrorCode::NotFound,
-                format!("there is no run {named} on this machine, and none is unfinished on the node"),
+                format!("there is no run {requested_id} on this machine, and none is unfinished on the node"),
             );
-            return Err(match held {
-                Some(held) => {
-                    error.with_hint(format!("to abandon the unfinished run on the node: belay abandon {}", held.run))
+            return Err(match holding {
+                Some(holding) => {
+                    error.with_hint(format!("to abandon the unfinished run on the node: belay abandon {}", holding.run))
                 }
                 None => error.with_hint("list all runs: belay report --list"),
             });

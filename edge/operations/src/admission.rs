@@ -9,7 +9,7 @@ use crate::error::Error;
 use crate::given_file::read_plan;
 use crate::logins::link::open_link;
 use crate::logins::own_address::prefer_own_address;
-use crate::plan_inputs::encryption::warn_of_clear_copies;
+use crate::plan_inputs::encryption::warn_of_unencrypted_copies;
 use crate::prepared::{Begin, Prepared};
 use crate::readers::held::{ensure_no_open_run_here, ensure_no_open_run_on_node};
 use crate::request::{Mode, Request};
@@ -62,7 +62,7 @@ pub async fn admit_request(context: &Context, request: &Request, mode: Mode) -> 
         _ => context.node().cloned(),
     };
     ensure_root(server.as_ref())?;
-    if !context.is_in_pass
+    if !context.is_reconciling
         && !matches!(request, Request::Rehearse { .. })
         && let Err(error) = recipients()
     {
@@ -94,20 +94,20 @@ pub async fn admit_request(context: &Context, request: &Request, mode: Mode) -> 
 pub async fn admit_plan(context: &Context, prepared: &Prepared, mode: Mode) -> Result<(), Error> {
     ensure_plan_can_run(context, prepared, mode)?;
     // A policy may create a plan only in order to request an approval, so none is required yet.
-    if mode != Mode::Plan && !context.is_in_pass {
+    if mode != Mode::Plan && !context.is_reconciling {
         approval::ensure_approved(context, prepared, false).await?;
     }
     if matches!(prepared.begin, Begin::New(_)) {
         let hosts = hosts(context, &prepared.plan);
         let is_remote = |node: &str| hosts.get(node).is_some_and(|host| host.destination.is_some());
-        warn_of_clear_copies(&prepared.plan, &context.state.path().join("backups"), is_remote);
+        warn_of_unencrypted_copies(&prepared.plan, &context.state.path().join("backups"), is_remote);
     }
     Ok(())
 }
 
 fn ensure_plan_can_run(context: &Context, prepared: &Prepared, mode: Mode) -> Result<(), Error> {
     let plan = &prepared.plan;
-    let only_looks = |goal| mode == Mode::Plan || mode == Mode::DryRun && goal == Goal::Restore;
+    let is_read_only = |goal| mode == Mode::Plan || mode == Mode::DryRun && goal == Goal::Restore;
     #[cfg(feature = "added-refusal")]
     if std::env::var("BELAY_REFUSE").is_ok_and(|release| release == plan.to.tag()) {
         return Err(Error::refused(ErrorCode::PreconditionFailed, format!("a test refuses {}", plan.to)));
@@ -131,7 +131,7 @@ fn ensure_plan_can_run(context: &Context, prepared: &Prepared, mode: Mode) -> Re
     if matches!(first.goal, Goal::Upgrade | Goal::Reboot) {
         ensure_health_checks_are_known(facts)?;
     }
-    if prepared.is_on_clone() || only_looks(first.goal) {
+    if prepared.is_on_clone() || is_read_only(first.goal) {
         return Ok(());
     }
     ensure_no_open_run_here(context, first)?;

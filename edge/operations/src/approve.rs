@@ -26,7 +26,7 @@ pub use crate::runs::history::Accepted;
 use crate::runs::history::{ACCEPTED, read_history};
 
 /// How long an approval is valid by default. This is long enough to include the next weekly maintenance window.
-const USUAL_TIME: SignedDuration = SignedDuration::from_hours(8 * 24);
+const DEFAULT_VALIDITY: SignedDuration = SignedDuration::from_hours(8 * 24);
 
 /// The fields are the options of `belay approve`.
 pub struct Approve {
@@ -52,10 +52,13 @@ pub struct Approved {
     pub plan: Plan,
 }
 
-/// Accepts what the follow-ups of a run have found so far. Returns `None` unless `asked` names a run with a regression.
-pub fn accept_follow_ups(context: &Context, asked: &Approve) -> Result<Option<Accepted>, Error> {
+/// Accepts what the follow-ups of a run have found so far. Returns `None` unless `options` names a run with a regression.
+pub fn accept_follow_ups(context: &Context, options: &Approve) -> Result<Option<Accepted>, Error> {
     let history = read_history(context).unwrap_or_default();
-    let run = history.0.iter().find(|run| asked.key.is_none() && run.id.eq_ignore_ascii_case(&asked.plan));
+    if options.key.is_some() {
+        return Ok(None);
+    }
+    let run = history.0.iter().find(|run| run.id.eq_ignore_ascii_case(&options.plan));
     let Some(run) = run.filter(|run| run.worse().chain(run.changed()).next().is_some()) else { return Ok(None) };
     ensure_root_on_server(context.node())?;
     let mut worse: Vec<String> =
@@ -66,44 +69,47 @@ pub fn accept_follow_ups(context: &Context, asked: &Approve) -> Result<Option<Ac
     let run = run.id.clone();
     let accepted =
         Accepted { run, worse, ids, by: belay_journal::this_process().user, at: Clock::of_this_machine().wall() };
-    if !asked.dry_run {
+    if !options.dry_run {
         context.state.run(&accepted.run).keep(ACCEPTED, &accepted)?;
     }
     Ok(Some(accepted))
 }
 
-pub async fn approve(context: &Context, asked: &Approve) -> Result<Approved, Error> {
-    if asked.key.is_none() {
+/// Approves a plan. With a key, signs any plan file. Without one, approves only the plan that this server's policy has proposed.
+pub async fn approve(context: &Context, options: &Approve) -> Result<Approved, Error> {
+    if options.key.is_none() {
         ensure_root_on_server(context.node()).map_err(|error| error.with_hint(SIGN))?;
     }
     let auto = context.state.auto();
-    let waiting = auto.memory().proposal;
-    let by_id = waiting.as_ref().filter(|waiting| asked.plan.eq_ignore_ascii_case(&waiting.id));
-    let file = by_id.map_or_else(|| PathBuf::from(&asked.plan), |waiting| auto.plan_path(&waiting.id));
-    let plan = (file.exists() || asked.key.is_some()).then(|| read_plan(&file)).transpose()?;
-    let for_policy = plan.as_ref().zip(waiting.as_ref()).is_some_and(|(plan, waiting)| plan.digest == waiting.digest);
-    let plan = plan.filter(|_| for_policy || asked.key.is_some()).ok_or_else(|| match &waiting {
+    let proposal = auto.memory().proposal;
+    let by_id = proposal.as_ref().filter(|proposal| options.plan.eq_ignore_ascii_case(&proposal.id));
+    let file = by_id.map_or_else(|| PathBuf::from(&options.plan), |proposal| auto.plan_path(&proposal.id));
+    let plan = if file.exists() || options.key.is_some() { Some(read_plan(&file)?) } else { None };
+    let for_policy =
+        plan.as_ref().zip(proposal.as_ref()).is_some_and(|(plan, proposal)| plan.digest == proposal.digest);
+    let plan = plan.filter(|_| for_policy || options.key.is_some()).ok_or_else(|| match &proposal {
         None => Error::refused(ErrorCode::NotFound, "no plan is waiting for approval")
             .with_hint("belay auto status")
             .with_hint(SIGN),
-        Some(waiting) => Error::refused(
+        Some(proposal) => Error::refused(
             ErrorCode::NotFound,
-            format!("{} is not the plan that is waiting for approval; that plan is {}", asked.plan, waiting.id),
+            format!("{} is not the plan that is waiting for approval; that plan is {}", options.plan, proposal.id),
         )
-        .with_hint(format!("review the waiting plan: belay plan show {}", auto.plan_path(&waiting.id).display())),
+        .with_hint(format!("review the waiting plan: belay plan show {}", auto.plan_path(&proposal.id).display())),
     })?;
-    let (now, beside) = (Clock::of_this_machine().wall(), approval_beside(&file));
-    let mut terms = terms_of(&plan, now, asked.until)?;
-    let signed = match &asked.key {
+    let now = Clock::of_this_machine().wall();
+    let approval_file = approval_beside(&file);
+    let mut terms = terms_of(&plan, now, options.until)?;
+    let signed = match &options.key {
         Some(key) => {
-            log_trust_source(&plan, &asked.witness).await?;
-            (!asked.dry_run).then(|| sign(&terms, key, &beside)).transpose()?
+            log_trust_source(&plan, &options.witness).await?;
+            if options.dry_run { None } else { Some(sign(&terms, key, &approval_file)?) }
         }
         // An approver on another machine has signed it.
-        None if beside.exists() => Some(read_approval(&beside)?),
+        None if approval_file.exists() => Some(read_approval(&approval_file)?),
         None if Path::new(APPROVERS).exists() => {
             let hint =
-                format!("sign it with a key that is listed in that file: belay approve {} --key KEY", asked.plan);
+                format!("sign it with a key that is listed in that file: belay approve {} --key KEY", options.plan);
             return Err(Error::refused(
                 ErrorCode::ApprovalRequired,
                 format!("this node has {APPROVERS}, so an approval needs a signature"),
@@ -114,15 +120,15 @@ pub async fn approve(context: &Context, asked: &Approve) -> Result<Approved, Err
     };
     if let Some(read) = signed.as_deref().and_then(|text| belay_node::SignedApproval::read(text).ok()) {
         if read.terms.binaries != terms.binaries || read.terms.until <= now {
-            let why = format!("{} has expired, or is for another plan", beside.display());
+            let why = format!("{} has expired, or is for another plan", approval_file.display());
             return Err(Error::refused(ErrorCode::ApprovalRequired, why)
-                .with_hint(format!("sign again: belay approve {} --key KEY", asked.plan)));
+                .with_hint(format!("sign again: belay approve {} --key KEY", options.plan)));
         }
         terms = read.terms;
     }
-    let file = (signed.is_some() || asked.key.is_some()).then_some(beside);
+    let file = (signed.is_some() || options.key.is_some()).then_some(approval_file);
     let approval = Approval { plan: plan.digest, by: belay_journal::this_process().user, at: now, signed };
-    if for_policy && !asked.dry_run {
+    if for_policy && !options.dry_run {
         ensure_server_accepts(&plan, approval.signed.as_ref()).await?;
         auto.keep_approval(&approval)?;
     }
@@ -137,7 +143,8 @@ fn terms_of(plan: &Plan, now: Timestamp, until: Option<Timestamp>) -> Result<App
         .first()
         .map(|node| node.cluster.clone())
         .ok_or_else(|| Error::refused(ErrorCode::InvalidInput, "the plan has no node"))?;
-    let until = until.unwrap_or_else(|| Timestamp::from_second(now.as_second() + USUAL_TIME.as_secs()).unwrap_or(now));
+    let until =
+        until.unwrap_or_else(|| Timestamp::from_second(now.as_second() + DEFAULT_VALIDITY.as_secs()).unwrap_or(now));
     if until <= now {
         return Err(Error::usage(format!("--until {until} is in the past")));
     }
@@ -172,11 +179,11 @@ async fn log_trust_source(plan: &Plan, witness: &Witness) -> Result<(), Error> {
 
 /// Verifies the approval now. The policy would first use it in the maintenance window, when nobody is there to replace it.
 async fn ensure_server_accepts(plan: &Plan, signed: Option<&String>) -> Result<(), Error> {
-    let own = plan.nodes.iter().find(|node| node.ssh.is_none()).and_then(|node| node.artifacts.first());
-    let Some((artifact, signed)) = own.zip(signed) else { return Ok(()) };
+    let local_artifact = plan.nodes.iter().find(|node| node.ssh.is_none()).and_then(|node| node.artifacts.first());
+    let Some((artifact, signed)) = local_artifact.zip(signed) else { return Ok(()) };
     let (run, signed) = (plan.id.clone(), Some(signed.clone()));
-    let asked = belay_node::Approve { run, binary: artifact.sha256, restores: false, signed, keep: false };
-    Ok(open_link(None).await?.approve(asked).await.map(drop)?)
+    let options = belay_node::Approve { run, binary: artifact.sha256, restores: false, signed, keep: false };
+    Ok(open_link(None).await?.approve(options).await.map(drop)?)
 }
 
 /// Signs with OpenSSH, so that SSH agents, passphrases and security keys work as they do for a login. Writes the approval to `to`.

@@ -45,13 +45,18 @@ pub struct Checked {
     pub facts: Facts,
 }
 
-pub async fn check(context: &Context, asked: &Check) -> Result<Checked, Error> {
-    let resolved = resolve_check(context, asked).await?;
-    let gathered = gather_check(context, asked, &resolved).await?;
-    evaluate(context, asked, resolved, gathered)
+pub async fn check(context: &Context, request: &Check) -> Result<Checked, Error> {
+    let resolved = resolve_check(context, request).await?;
+    let gathered = gather_check(context, request, &resolved).await?;
+    evaluate(context, request, resolved, gathered)
 }
 
-fn evaluate(context: &Context, asked: &Check, resolved: ResolvedCheck, gathered: CheckFacts) -> Result<Checked, Error> {
+fn evaluate(
+    context: &Context,
+    request: &Check,
+    resolved: ResolvedCheck,
+    gathered: CheckFacts,
+) -> Result<Checked, Error> {
     let ResolvedCheck { target: to, accepted, baseline, .. } = resolved;
     let CheckFacts { mut cluster, reached, unjudged } = gathered;
     let (facts, participants) = (cluster.facts(), cluster.participants());
@@ -60,23 +65,26 @@ fn evaluate(context: &Context, asked: &Check, resolved: ResolvedCheck, gathered:
         learn_from_cache(context, facts, to, knowledge);
     }
     learn_cached_contents(context, facts, to.as_ref(), knowledge);
-    let mut found = judge(&participants, to.clone(), &accepted, knowledge)?;
-    cluster.describe_open_run(&mut found);
+    let mut all_findings = judge(&participants, to.clone(), &accepted, knowledge)?;
+    cluster.describe_open_run(&mut all_findings);
     // A run stops K3s and mixes versions on purpose, so any other finding could be a false alarm.
-    let is_in_run = cluster.has_active_run() && found.iter().any(|finding| finding.rule == RUN_UNFINISHED);
+    let is_in_run = cluster.has_active_run() && all_findings.iter().any(|finding| finding.rule == RUN_UNFINISHED);
     if is_in_run {
-        found.retain(|finding| finding.rule == RUN_UNFINISHED);
+        all_findings.retain(|finding| finding.rule == RUN_UNFINISHED);
     }
     let preview = match &to {
-        Some(to) if !is_in_run => make_preview(context, facts, &found, to, None)?,
+        Some(to) if !is_in_run => make_preview(context, facts, &all_findings, to, None)?,
         _ => None,
     };
-    if let Some(file) = &asked.write_baseline {
-        write_json(file, "the baseline", &Baseline::from_findings(&found))?;
+    if let Some(file) = &request.write_baseline {
+        write_json(file, "the baseline", &Baseline::from_findings(&all_findings))?;
     }
     let is_known = |finding: &Finding| baseline.as_ref().is_some_and(|baseline| baseline.knows(finding));
-    let (known, findings): (Vec<Finding>, Vec<Finding>) = found.into_iter().partition(is_known);
-    let next = to.as_ref().filter(|_| blocks(&findings)).and_then(|to| upgrade_path_hints(facts, to, knowledge));
+    let (known, findings): (Vec<Finding>, Vec<Finding>) = all_findings.into_iter().partition(is_known);
+    let next = match &to {
+        Some(to) if blocks(&findings) => upgrade_path_hints(facts, to, knowledge),
+        _ => None,
+    };
     Ok(Checked {
         users: to.as_ref().map(|to| api_users(facts, to, knowledge)).unwrap_or_default(),
         advisories: count_advisories(&participants, to.as_ref(), knowledge),
@@ -108,8 +116,19 @@ pub async fn check_since(context: &Context, run: Option<&str>, accept: &[String]
         return Err(Error::refused(ErrorCode::PreconditionFailed, why)
             .with_hint(format!("see how it ended: belay report {}", run.id())));
     }
-    let policy = accepted_risks(accept, &context.known()?.knowledge)?;
-    let (Gathered { facts, notes, .. }, findings) = judge_since(context, &run, &policy).await?;
-    let (to, known, next, users, reached, unjudged, advisories, preview) = Default::default();
-    Ok(Checked { to, findings, known, notes, next, users, reached, unjudged, advisories, preview, facts })
+    let risks = accepted_risks(accept, &context.known()?.knowledge)?;
+    let (Gathered { facts, notes, .. }, findings) = judge_since(context, &run, &risks).await?;
+    Ok(Checked {
+        to: None,
+        findings,
+        known: Vec::new(),
+        notes,
+        next: Vec::new(),
+        users: Vec::new(),
+        reached: Vec::new(),
+        unjudged: Vec::new(),
+        advisories: None,
+        preview: None,
+        facts,
+    })
 }

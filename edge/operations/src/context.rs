@@ -1,3 +1,5 @@
+//! The state that all operations share, and the interface through which they show plans and ask for confirmation.
+
 use std::sync::{Once, OnceLock};
 
 use belay_checks::Knowledge;
@@ -36,7 +38,7 @@ pub struct Context {
     pub state: StateDir,
     pub screen: &'static dyn Screen,
     /// Whether this is a reconciliation of the policy, which sends its own notifications about errors.
-    pub is_in_pass: bool,
+    pub is_reconciling: bool,
     /// The node from `--node`. If `None`, an operation acts on the node in its plan, or on this machine.
     node: Option<Destination>,
     /// Replaces `node` if that is a virtual IP. Set once Belay has asked the node.
@@ -47,12 +49,12 @@ pub struct Context {
 
 impl Context {
     pub const fn new(state: StateDir, node: Option<Destination>, screen: &'static dyn Screen) -> Self {
-        Self { state, screen, is_in_pass: false, node, own_address: OnceLock::new(), known: OnceLock::new() }
+        Self { state, screen, is_reconciling: false, node, own_address: OnceLock::new(), known: OnceLock::new() }
     }
 
     /// The context of a reconciliation, which always applies to this machine's cluster.
     pub(crate) fn for_pass(&self) -> Self {
-        Self { is_in_pass: true, ..Self::new(self.state.clone(), None, self.screen) }
+        Self { is_reconciling: true, ..Self::new(self.state.clone(), None, self.screen) }
     }
 
     /// The node from `--node`, for commands that have no plan yet.

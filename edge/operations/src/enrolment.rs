@@ -14,7 +14,7 @@ use serde::Serialize;
 
 pub use self::removal::remove_enrolment;
 use self::round::{Round, log_in};
-use self::site::{Site, side_by_side};
+use self::site::{ClusterView, run_concurrently};
 use crate::context::Context;
 use crate::error::Error;
 use crate::logins::options::NodeOptions;
@@ -38,11 +38,11 @@ pub struct NodeResult {
 }
 
 impl NodeResult {
-    fn new(node: &str, trouble: Option<&Trouble>, if_well: &str) -> Self {
+    fn new(node: &str, trouble: Option<&Trouble>, success_message: &str) -> Self {
         Self {
             node: node.to_owned(),
             ok: trouble.is_none(),
-            says: trouble.map_or_else(|| if_well.to_owned(), Trouble::to_string),
+            says: trouble.map_or_else(|| success_message.to_owned(), Trouble::to_string),
             next: trouble.map(|trouble| trouble.cure(node)),
         }
     }
@@ -55,7 +55,9 @@ pub async fn enrol(
     without: &[String],
     new_host_keys: &[String],
 ) -> Result<Vec<NodeResult>, Error> {
-    let (key, site) = (OwnKey::of(&context.state), Site::read_again("", without).await?);
+    let key = OwnKey::of(&context.state);
+    // No earlier read has supplied this server's name, so it is left empty and looked up.
+    let site = ClusterView::read_again("", without).await?;
     let new_host_keys: Vec<String> = new_host_keys.iter().map(|node| node.to_lowercase()).collect();
     if let Some(unknown) = new_host_keys.iter().find(|node| !site.names().contains(node)) {
         return Err(Error::usage(format!("--new-host-key {unknown}: the cluster has no such other node"))
@@ -71,27 +73,30 @@ pub async fn enrol(
         Ok::<_, Error>(enrolment)
     };
     match mode {
-        Mode::Plan | Mode::DryRun => return Ok(foresee(&site, &read()?, &public_key).await),
+        Mode::Plan | Mode::DryRun => return Ok(dry_run_results(&site, &read()?, &public_key).await),
         Mode::Ask => context.screen.ask("Enrol the nodes?")?,
         Mode::Yes => {}
     }
     let _lock = lock(context)?;
     let mut round = Round::begin(&key, &site, read()?).await?;
     // Other logins that work in this shell may depend on an SSH agent, which the timer does not have.
-    let lacking = match std::env::var_os(INVENTORY) {
-        Some(_) => without_own_login(context, &site, &mut round, site.names()).await?,
+    let nodes_to_enrol = match std::env::var_os(INVENTORY) {
+        Some(_) => nodes_without_user_login(context, &site, &mut round, site.names()).await?,
         None => site.names(),
     };
-    round.enrol(&lacking).await?;
+    round.enrol(&nodes_to_enrol).await?;
     let result = |node: &String| {
-        let if_well =
-            if lacking.contains(node) { "Belay logged in with its key" } else { "reachable with your own SSH login" };
-        NodeResult::new(node, round.node(node).trouble.as_ref(), if_well)
+        let success_message = if nodes_to_enrol.contains(node) {
+            "Belay logged in with its key"
+        } else {
+            "reachable with your own SSH login"
+        };
+        NodeResult::new(node, round.node(node).trouble.as_ref(), success_message)
     };
     Ok(site.names().iter().map(result).collect())
 }
 
-fn describe(key: &OwnKey, site: &Site, line: &str) -> String {
+fn describe(key: &OwnKey, site: &ClusterView, line: &str) -> String {
     let nodes = if site.others.is_empty() { "none yet".to_owned() } else { site.names().join(", ") };
     format!(
         "Belay gives {} root SSH access to the other nodes.\n  \
@@ -109,11 +114,11 @@ fn describe(key: &OwnKey, site: &Site, line: &str) -> String {
     )
 }
 
-async fn foresee(site: &Site, enrolment: &Enrolment, public_key: &str) -> Vec<NodeResult> {
+async fn dry_run_results(site: &ClusterView, enrolment: &Enrolment, public_key: &str) -> Vec<NodeResult> {
     let mut results = Vec::new();
     for node in &site.others {
         let name = &node.name;
-        let (trouble, if_well) = match enrolment.nodes.get(name).filter(|known| known.is_proven) {
+        let (trouble, success_message) = match enrolment.nodes.get(name).filter(|known| known.is_proven) {
             Some(known) => (known.trouble.clone(), "already enrolled; Belay would test the login"),
             None if !node.ready => (Some(Trouble::NotReady), ""),
             None => (
@@ -121,14 +126,15 @@ async fn foresee(site: &Site, enrolment: &Enrolment, public_key: &str) -> Vec<No
                 "the cluster admits the enrolment pod",
             ),
         };
-        results.push(NodeResult::new(name, trouble.as_ref(), if_well));
+        results.push(NodeResult::new(name, trouble.as_ref(), success_message));
     }
     results
 }
 
 /// The `authorized_keys` line, for users who distribute it themselves. This generates the key, but changes no node.
 pub async fn line_for_others(context: &Context, mode: Mode) -> Result<String, Error> {
-    let (key, site) = (OwnKey::of(&context.state), Site::read().await?);
+    let key = OwnKey::of(&context.state);
+    let site = ClusterView::read().await?;
     if mode == Mode::DryRun {
         return Ok(site.line(key.public_key()?.as_deref().unwrap_or(NO_KEY_YET), &key.enrolment()?));
     }
@@ -153,37 +159,44 @@ pub(crate) async fn keep_enrolled(context: &Context, without: &[String], checks_
     if !enrolment.is_on || open_run(context)?.is_some() {
         return Ok(false);
     }
-    let site = Site::read_again(&enrolment.server, without).await?;
+    let site = ClusterView::read_again(&enrolment.server, without).await?;
     if let Err(why) = site.api.keep_plans_disabled(&site.server, &site.names()).await {
         log::warn!("the system-upgrade-controller may still select new nodes: {why}");
     }
     enrolment.follow(&site.others);
-    let (mut round, now) = (Round::begin(&key, &site, enrolment.clone()).await?, Clock::of_this_machine().wall());
-    let (line, mut due) = (round.line(), site.names());
+    let mut round = Round::begin(&key, &site, enrolment.clone()).await?;
+    let now = Clock::of_this_machine().wall();
+    let line = round.line();
+    let mut due = site.names();
     due.retain(|node| site.is_ready(node) && (checks_all || round.node(node).is_due(&line, now)));
-    let lacking = without_own_login(context, &site, &mut round, due.clone()).await?;
-    round.enrol(&lacking).await?;
+    let nodes_to_enrol = nodes_without_user_login(context, &site, &mut round, due.clone()).await?;
+    round.enrol(&nodes_to_enrol).await?;
     round.note_check(&due, now)?;
     Ok(round.enrolment().has_new_trouble(&enrolment))
 }
 
 /// Omits the nodes that the user's own login reaches. They need no pod, and are not reported as a problem.
-async fn without_own_login(
+async fn nodes_without_user_login(
     context: &Context,
-    site: &Site,
+    site: &ClusterView,
     round: &mut Round<'_>,
     mut nodes: Vec<String>,
 ) -> Result<Vec<String>, Error> {
     if nodes.is_empty() {
         return Ok(nodes);
     }
-    let own = Nodes { inventory: std::env::var_os(INVENTORY).map(Into::into), ..Nodes::default() };
-    let (mut logins, options) = (Vec::new(), NodeOptions::with_enrolment(context, &own)?);
+    let user_settings = Nodes { inventory: std::env::var_os(INVENTORY).map(Into::into), ..Nodes::default() };
+    let options = NodeOptions::with_enrolment(context, &user_settings)?;
+    let mut logins = Vec::new();
     for node in site.others.iter().filter(|node| nodes.contains(&node.name)) {
         let to = destination(&options, node, Known { name: &site.server, to: None }).await.ok().flatten();
-        logins.extend(to.filter(|to| !is_by_own_key(to)).map(|to| (node.name.clone(), log_in(node.name.clone(), to))));
+        if let Some(to) = to
+            && !is_by_own_key(&to)
+        {
+            logins.push((node.name.clone(), log_in(node.name.clone(), to)));
+        }
     }
-    for (node, _) in side_by_side(logins).await.into_iter().filter(|(_, login)| login.is_ok()) {
+    for (node, _) in run_concurrently(logins).await.into_iter().filter(|(_, login)| login.is_ok()) {
         round.node(&node).trouble = None;
         nodes.retain(|other| *other != node);
     }
@@ -191,13 +204,13 @@ async fn without_own_login(
 }
 
 /// Uses Belay's own key for `--node`, if the option contains only the name of an enrolled node.
-pub fn with_own_key(state: &StateDir, typed: Destination) -> Destination {
-    let (key, node) = (OwnKey::of(state), typed.host().to_lowercase());
-    let is_bare = typed.user().is_none_or(|user| user == "root")
-        && typed.port().is_none()
-        && typed.config().or(typed.key()).or(typed.jump()).is_none();
+pub fn with_own_key(state: &StateDir, given: Destination) -> Destination {
+    let (key, node) = (OwnKey::of(state), given.host().to_lowercase());
+    let is_bare = given.user().is_none_or(|user| user == "root")
+        && given.port().is_none()
+        && given.config().or(given.key()).or(given.jump()).is_none();
     let is_enrolled = is_bare && key.enrolment().is_ok_and(|it| it.is_on && it.reaches(&node));
-    key.destination(&node).ok().filter(|_| is_enrolled).unwrap_or(typed)
+    key.destination(&node).ok().filter(|_| is_enrolled).unwrap_or(given)
 }
 
 /// Adds the nodes that the key did not reach at the last attempt to the status.

@@ -131,9 +131,9 @@ impl Error {
         let Some(Detail::Blocked { findings, .. }) = self.detail.as_deref() else { return self.hints.clone() };
         let blocking =
             findings.iter().filter(|it| belay_checks::blocks(std::slice::from_ref(*it)) && !it.evidence.is_empty());
-        let seen = blocking
+        let evidence = blocking
             .map(|it| format!("check {}: {}", it.node.as_deref().unwrap_or("the cluster"), it.evidence.join("; ")));
-        self.hints.iter().cloned().chain(seen).collect()
+        self.hints.iter().cloned().chain(evidence).collect()
     }
 
     #[must_use]

@@ -42,16 +42,16 @@ pub fn ensure_only_owner_writes(file: &Path, what: &str) -> Result<(), Error> {
 /// Refuses a file that belongs to another user, or has any of the mode bits in `open`. `chmod` is the mode change that removes them.
 pub(crate) fn ensure_closed(file: &Path, open: u32, chmod: &str, others_can: &str) -> Result<(), Error> {
     let Ok(metadata) = std::fs::metadata(file) else { return Ok(()) };
-    let mine = rustix::process::geteuid().as_raw();
-    let cure = if metadata.uid() != 0 && metadata.uid() != mine {
-        format!("chown {mine} {}", file.display())
+    let current_uid = rustix::process::geteuid().as_raw();
+    let fix = if metadata.uid() != 0 && metadata.uid() != current_uid {
+        format!("chown {current_uid} {}", file.display())
     } else if metadata.permissions().mode() & open != 0 {
         format!("chmod {chmod} {}", file.display())
     } else {
         return Ok(());
     };
     let message = format!("{}: other users can {others_can}", file.display());
-    Err(Error::usage(message).with_hint(cure))
+    Err(Error::usage(message).with_hint(fix))
 }
 
 /// Reads a plan, and refuses one that was edited.

@@ -6,7 +6,7 @@ use crate::given_file::write_plan;
 use crate::plan_inputs::encryption::ensure_encrypted_to;
 use crate::prepared::{Begin, Prepared};
 use crate::request::{Mode, Request};
-use crate::runs::closing::last_that_owes;
+use crate::runs::closing::last_with_pending_tasks;
 
 mod apply;
 mod backup;
@@ -28,7 +28,7 @@ pub fn with_default_run(context: &Context, request: &Request) -> Request {
         Request::Rollback { run: None, back } => {
             Request::Rollback { run: rollback::last_to_roll_back(context), back: back.clone() }
         }
-        Request::Resume { run: None } => Request::Resume { run: last_that_owes(context).map(|run| run.id()) },
+        Request::Resume { run: None } => Request::Resume { run: last_with_pending_tasks(context).map(|run| run.id()) },
         other => other.clone(),
     }
 }

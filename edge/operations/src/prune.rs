@@ -36,8 +36,10 @@ pub async fn prune(
 ) -> Result<Pruned, Error> {
     ensure_root(context.node())?;
     let mut link = open_link(context.node()).await?;
-    let mut here = [cached_files(context)?, kept_logs(context)?].concat();
-    here.extend(keep.map(|keep| by_policy::spare_copies(context, keep)).transpose()?.into_iter().flatten());
+    let mut local_items = [cached_files(context)?, saved_logs(context)?].concat();
+    if let Some(keep) = keep {
+        local_items.extend(by_policy::spare_copies(context, keep)?);
+    }
     // The node would refuse as well, but only Belay can say whether the other process still runs.
     if let Some(holding) = find_open_run(context, &mut link).await? {
         return Err(open_run_error(&holding));
@@ -46,7 +48,7 @@ pub async fn prune(
     let paths = on_node.iter().map(|left| left.path.clone()).collect();
     let on_node =
         on_node.into_iter().map(|it| Item { what: it.what.name(), path: it.path, bytes: it.bytes, run: Some(it.run) });
-    let leftovers: Vec<Item> = on_node.chain(here.iter().cloned()).collect();
+    let leftovers: Vec<Item> = on_node.chain(local_items.iter().cloned()).collect();
     show(&leftovers);
     match mode {
         _ if leftovers.is_empty() => return Ok(Pruned { leftovers, removed: Vec::new() }),
@@ -55,7 +57,7 @@ pub async fn prune(
         Mode::Yes => {}
     }
     let mut removed: Vec<String> = link.prune(keep, paths).await?.into_iter().map(|left| left.path).collect();
-    for item in here {
+    for item in local_items {
         item.remove()?;
         removed.push(item.path);
     }
@@ -81,14 +83,14 @@ impl Item {
 
     /// First removes the file that identifies a copy or a run, so that an interrupted removal leaves nothing that looks intact.
     fn remove(&self) -> Result<(), Error> {
-        let gone = share::access(Path::new(&self.path), |path| match path.is_dir() {
+        let removal = share::access(Path::new(&self.path), |path| match path.is_dir() {
             true => ["receipt.json", "plan.yaml"]
                 .iter()
                 .try_for_each(|name| durable::remove(&path.join(name)))
                 .and_then(|()| durable::remove_tree(path)),
             false => durable::remove(path),
         });
-        gone.map_err(|error| {
+        removal.map_err(|error| {
             Error::refused(ErrorCode::of_io(&error), format!("{} could not be removed: {error}", self.path))
         })
     }
@@ -113,7 +115,7 @@ fn cached_files(context: &Context) -> Result<Vec<Item>, Error> {
 }
 
 /// The K3s logs that runs have saved on this machine.
-fn kept_logs(context: &Context) -> Result<Vec<Item>, Error> {
+fn saved_logs(context: &Context) -> Result<Vec<Item>, Error> {
     let mut logs = Vec::new();
     for run in context.state.runs()? {
         let item = |path: PathBuf| Item::new("log of K3s", &path, Some(run.id()));

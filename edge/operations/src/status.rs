@@ -15,46 +15,49 @@ use crate::plan_inputs::judge::running_version;
 use crate::readers::report::read_report;
 use crate::readers::upload::upload_failure;
 use crate::root::ensure_root;
-use crate::runs::closing::{last_that_owes, owed_tasks};
+use crate::runs::closing::{last_with_pending_tasks, pending_tasks};
 use crate::runs::since::has_committed;
 
 pub async fn status(context: &Context) -> Result<Status, Error> {
     ensure_root(context.node())?;
     let mut link = open_link(context.node()).await?;
     let gathered = gather(&mut link, &Clock::of_this_machine(), None).await?;
-    let (facts, copies) = (&gathered.facts, link.restorables().await?);
-    let own = facts.asked_node().filter(|node| node.unit.is_some());
-    let Some(own) = own else { return Err(running_version(facts).err().unwrap_or(belay_plan::Refusal::Facts.into())) };
+    let facts = &gathered.facts;
+    let copies = link.restorables().await?;
+    let this_node = facts.asked_node().filter(|node| node.unit.is_some());
+    let Some(this_node) = this_node else {
+        return Err(running_version(facts).err().unwrap_or(belay_plan::Refusal::Facts.into()));
+    };
     // Without an API, take the other nodes from the last run on this node.
     let all = context.state.runs()?;
     let mut runs = all.iter().rev().filter(|run| !run.is_routine()).chain(all.last()).cloned();
-    let last =
-        runs.find_map(|run| Some((run.facts("facts.json").filter(|then| is_same_cluster(facts, own, then))?, run)));
+    let last = runs
+        .find_map(|run| Some((run.facts("facts.json").filter(|then| is_same_cluster(facts, this_node, then))?, run)));
     let cluster = facts.cluster.as_ref().or(last.as_ref().and_then(|(then, _)| then.cluster.as_ref()));
-    let others = cluster.iter().flat_map(|it| &it.nodes).filter(|node| node.name != own.name);
+    let others = cluster.iter().flat_map(|it| &it.nodes).filter(|node| node.name != this_node.name);
     let others = others.map(|node| NodeStatus::from_api(node, facts.cluster.is_some()));
     let backups = Restorable::backups_among(&copies);
     let choice = choose_backups(&backups, Retention::All);
     let earlier = facts.cluster.as_ref().and_then(|present| choice.of_earlier_cluster(&present.id));
     let backup = earlier.or(choice.good.first().copied());
-    let regular = Some(context.state.auto())
+    let scheduled_backups = Some(context.state.auto())
         .filter(|auto| context.node().is_none() && auto.wants_passes())
         .and_then(|auto| auto.memory().backups);
     let rehearsals = cluster.and_then(|cluster| context.state.rehearsals_of(&cluster.id).ok()).unwrap_or_default();
     let drill = rehearsals.into_iter().rfind(|past| past.drill);
     let (left_open, worse) = since_last_change(context, facts).unwrap_or_default();
-    let is_running = own.unit.as_ref().is_some_and(|unit| unit.active_state == "active");
+    let is_running = this_node.unit.as_ref().is_some_and(|unit| unit.active_state == "active");
     Ok(Status {
-        nodes: std::iter::once(NodeStatus::from_facts(own, facts)).chain(others).collect(),
+        nodes: std::iter::once(NodeStatus::from_facts(this_node, facts)).chain(others).collect(),
         ssh: context.node().cloned(),
-        unit: own.unit.as_ref().map(|unit| unit.name.trim_end_matches(".service").to_owned()).unwrap_or_default(),
+        unit: this_node.unit.as_ref().map(|unit| unit.name.trim_end_matches(".service").to_owned()).unwrap_or_default(),
         run: run_status(context, gathered.holding.as_ref(), last.as_ref().map(|(_, run)| run)),
         is_started_mid_rollback: is_running && gathered.holding.as_ref().is_some_and(|it| it.is_replacing_data),
         left_open,
         worse,
         backup: backup.map(|backup| Proven { run: backup.run.clone(), at: backup.taken_at, held: true }),
         another_cluster: earlier.is_some(),
-        backup_trouble: regular
+        backup_trouble: scheduled_backups
             .and_then(|it| BackupMemory { upload_failure: None, ..it }.trouble(Clock::of_this_machine().wall())),
         upload_trouble: if context.node().is_none() { upload_failure() } else { None },
         drill: drill.map(|drill| Proven {
@@ -62,7 +65,7 @@ pub async fn status(context: &Context) -> Result<Status, Error> {
             at: drill.at,
             held: drill.outcome == RehearsalOutcome::Held,
         }),
-        policy: context.node().is_none().then(|| policy_line(context)).flatten(),
+        policy: if context.node().is_none() { policy_line(context) } else { None },
     })
 }
 
@@ -76,8 +79,9 @@ fn since_last_change(context: &Context, facts: &Facts) -> Option<(Vec<LeftOpen>,
             && !matches!(run.end(), Ok(Some(ClusterEnd::Whole(EndState::Unchanged))))
     };
     let run = context.state.runs().ok()?.into_iter().rfind(has_touched_k3s)?;
-    let (mut report, then) = (read_report(&run).ok()?, run.facts("facts-after.json").and_then(|facts| facts.cluster));
-    report.left_open.retain(|open| !open.is_over(then.as_ref(), now, &report.to));
+    let mut report = read_report(&run).ok()?;
+    let after_run = run.facts("facts-after.json").and_then(|facts| facts.cluster);
+    report.left_open.retain(|open| !open.is_over(after_run.as_ref(), now, &report.to));
     if let Some(latest) = report.follow_ups.last() {
         report.left_open.retain(|open| open.what != belay_engine::OpenKind::Changed);
         report.left_open.extend(latest.changed.iter().map(LeftOpen::changed));
@@ -93,10 +97,10 @@ fn since_last_change(context: &Context, facts: &Facts) -> Option<(Vec<LeftOpen>,
     Some((report.left_open, worse))
 }
 
-fn is_same_cluster(now: &Facts, own: &NodeFacts, then: &Facts) -> bool {
+fn is_same_cluster(now: &Facts, this_node: &NodeFacts, then: &Facts) -> bool {
     match (&now.cluster, &then.cluster) {
         (Some(now), Some(then)) => now.id == then.id,
-        _ => then.nodes.iter().any(|node| node.name == own.name),
+        _ => then.nodes.iter().any(|node| node.name == this_node.name),
     }
 }
 
@@ -114,14 +118,16 @@ fn run_status(context: &Context, held: Option<&Holding>, last: Option<&RunDir>) 
         }
         Some(held) => context.state.run(&held.run),
         None => {
-            let (last, cluster) = (last?, |run: &RunDir| run.first_node_plan().ok().map(|plan| plan.cluster));
-            last_that_owes(context).filter(|run| cluster(run) == cluster(last)).unwrap_or_else(|| last.clone())
+            let last = last?;
+            let cluster = |run: &RunDir| run.first_node_plan().ok().map(|plan| plan.cluster);
+            last_with_pending_tasks(context).filter(|run| cluster(run) == cluster(last)).unwrap_or_else(|| last.clone())
         }
     };
     let end = dir.end();
     let needs_human = matches!(end, Ok(Some(ClusterEnd::Whole(EndState::NeedsHuman))));
-    let owed = owed_tasks(context, &dir, false).unwrap_or_default();
-    let open = (held.is_some() || !owed.is_empty() || needs_human || matches!(end, Ok(None))).then(|| dir.holding());
+    let untried_tasks = pending_tasks(context, &dir, false).unwrap_or_default();
+    let open =
+        (held.is_some() || !untried_tasks.is_empty() || needs_human || matches!(end, Ok(None))).then(|| dir.holding());
     let is_interrupted = open.as_ref().is_some_and(|holding| holding.life == Life::Gone);
     let says = match read_report(&dir) {
         Ok(report) if is_interrupted && report.end.is_none() && !report.goal.is_on_clone() => {
@@ -137,8 +143,8 @@ fn run_status(context: &Context, held: Option<&Holding>, last: Option<&RunDir>) 
         Err(error) => error.message,
     };
     // A reconciliation retries a failed withdrawal, and the policy's status line reports that.
-    let (mut named, says) = match owed_tasks(context, &dir, true) {
-        Ok(named) => (named, says),
+    let (mut listed_tasks, says) = match pending_tasks(context, &dir, true) {
+        Ok(listed_tasks) => (listed_tasks, says),
         Err(error) => (
             Vec::new(),
             format!(
@@ -147,8 +153,8 @@ fn run_status(context: &Context, held: Option<&Holding>, last: Option<&RunDir>) 
             ),
         ),
     };
-    named.retain(|task| owed.contains(task) || *task == ClosingTask::RollBackEtcd);
-    let says = named.iter().fold(says, |says, task| format!("{says} Belay has yet to {task}."));
+    listed_tasks.retain(|task| untried_tasks.contains(task) || *task == ClosingTask::RollBackEtcd);
+    let says = listed_tasks.iter().fold(says, |says, task| format!("{says} Belay has yet to {task}."));
     Some(RunStatus {
         run: dir.id(),
         says,

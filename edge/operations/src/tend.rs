@@ -100,8 +100,8 @@ async fn lift_cordons(context: &Context) -> Result<(), Error> {
     if runs.iter().any(RunDir::is_held) {
         return Ok(());
     }
-    let own: Vec<String> = runs.iter().map(RunDir::id).collect();
-    for node in lift_leftover_cordons(context.node(), |run| own.iter().any(|own| own == run)).await {
+    let run_ids: Vec<String> = runs.iter().map(RunDir::id).collect();
+    for node in lift_leftover_cordons(context.node(), |run| run_ids.iter().any(|id| id == run)).await {
         log::info!("uncordoned {node}, which an earlier run had left cordoned");
     }
     Ok(())
@@ -120,12 +120,12 @@ async fn run_tasks(context: &Context) -> Result<Tended, Error> {
         notify_once(context, &recipients, "Some recipients cannot be notified", &fault).await;
     }
     let open = open_run(context)?;
-    let left = match LeftRun::on_this_node().await {
-        Some(left) => Some(left),
+    let interrupted = match LeftRun::on_this_node().await {
+        Some(interrupted) => Some(interrupted),
         None => open.as_ref().and_then(LeftRun::in_directory),
     };
-    if let Some(left) = left {
-        return notify_of_interrupted_run(context, &recipients, left).await;
+    if let Some(interrupted) = interrupted {
+        return notify_of_interrupted_run(context, &recipients, interrupted).await;
     }
     if let Some(run) = open {
         return Ok(Tended::saying(format!("run {} has not finished; Belay checks again later", run.id())));
@@ -142,10 +142,10 @@ async fn run_tasks(context: &Context) -> Result<Tended, Error> {
         } else {
             "no weekly drill is due yet"
         };
-        return drill_or_say(context, &recipients, idle).await;
+        return run_drill_if_due(context, &recipients, idle).await;
     };
     publish_worse(&run.id(), &nodes_of(context, &run.plan()?), None).await;
-    drill_or_say(context, &recipients, &format!("no follow-up of run {} is due yet", run.id())).await
+    run_drill_if_due(context, &recipients, &format!("no follow-up of run {} is due yet", run.id())).await
 }
 
 async fn make_due_follow_up(context: &Context, recipients: &[Recipient]) -> Result<Option<Tended>, Error> {
@@ -190,23 +190,23 @@ async fn notify_once(context: &Context, recipients: &[Recipient], what: &str, fa
 }
 
 /// Runs the weekly drill if one is due, and otherwise returns the message `idle`.
-async fn drill_or_say(context: &Context, recipients: &[Recipient], idle: &str) -> Result<Tended, Error> {
+async fn run_drill_if_due(context: &Context, recipients: &[Recipient], idle: &str) -> Result<Tended, Error> {
     let Some(message) = make_due_drill(context).await? else { return Ok(Tended::saying(idle)) };
     show_failures(&deliver_about(context.state.path(), Topic::Drill, recipients, &message).await);
     Ok(Tended::saying(message.text))
 }
 
 fn message_about(run: &str, done: &FollowUp, text: &str) -> Message {
-    let is_worse = !done.worse.is_empty();
+    let has_regressions = !done.worse.is_empty();
     let next = [format!("belay check --since {run}"), format!("to roll back: belay rollback {run}")];
     Message {
-        event: if is_worse { "worse" } else { "as-before" },
+        event: if has_regressions { "worse" } else { "as-before" },
         run: run.to_owned(),
         state: "committed".to_owned(),
-        code: is_worse.then_some(ErrorCode::Regression),
+        code: has_regressions.then_some(ErrorCode::Regression),
         text: text.to_owned(),
-        next: if is_worse { next.to_vec() } else { Vec::new() },
-        level: if is_worse { Level::Bad } else { Level::Routine },
+        next: if has_regressions { next.to_vec() } else { Vec::new() },
+        level: if has_regressions { Level::Bad } else { Level::Routine },
     }
 }
 
@@ -214,29 +214,29 @@ fn message_about(run: &str, done: &FollowUp, text: &str) -> Message {
 async fn notify_of_interrupted_run(
     context: &Context,
     recipients: &[Recipient],
-    left: LeftRun,
+    interrupted: LeftRun,
 ) -> Result<Tended, Error> {
     let mut sent = SentMessages::read(context.state.path());
     let mut exit = Exit::Done;
-    if !recipients.is_empty() && !sent.has(&left.says) {
+    if !recipients.is_empty() && !sent.has(&interrupted.says) {
         let message = Message {
-            event: if left.alone { "alone" } else { "left" },
-            run: left.run,
+            event: if interrupted.alone { "alone" } else { "left" },
+            run: interrupted.run,
             state: String::new(),
             code: Some(ErrorCode::Interrupted),
-            text: left.says.clone(),
-            next: vec![left.next],
+            text: interrupted.says.clone(),
+            next: vec![interrupted.next],
             level: Level::Bad,
         };
         let deliveries = deliver_about(context.state.path(), Topic::Run, recipients, &message).await;
         if deliveries.iter().any(|delivery| delivery.error.is_none()) {
-            sent.remember(&left.says);
+            sent.remember(&interrupted.says);
         } else {
             exit = Exit::No;
         }
         show_failures(&deliveries);
     }
-    Ok(Tended { exit, ..Tended::saying(left.says) })
+    Ok(Tended { exit, ..Tended::saying(interrupted.says) })
 }
 
 #[cfg(test)]

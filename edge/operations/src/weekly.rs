@@ -39,14 +39,12 @@ pub fn end(context: &Context) -> Result<(), Error> {
 
 /// Records that the node has a drill now, and whether it passed. `None` disables the node's weekly drills.
 fn note_drill(context: &Context, held: Option<bool>) -> Result<(), Error> {
-    let lost = |error: &_| log::warn!("{error}. Set up the weekly drills of other servers again");
-    let mut drills = context.state.weekly_drills().inspect_err(lost).unwrap_or_default();
+    let warn_of_damage = |error: &_| log::warn!("{error}. Set up the weekly drills of other servers again");
+    let mut drills = context.state.weekly_drills().inspect_err(warn_of_damage).unwrap_or_default();
     drills.retain(|drill| drill.node.as_ref() != context.node());
-    drills.extend(held.map(|held| WeeklyDrill {
-        node: context.node().cloned(),
-        begun: Clock::of_this_machine().wall(),
-        held,
-    }));
+    if let Some(held) = held {
+        drills.push(WeeklyDrill { node: context.node().cloned(), begun: Clock::of_this_machine().wall(), held });
+    }
     Ok(context.state.keep_weekly_drills(&drills)?)
 }
 
@@ -63,37 +61,30 @@ async fn drill(context: &Context, prepared: Prepared) -> Result<Ended, Error> {
 pub(crate) async fn make_due_drill(context: &Context) -> Result<Option<Message>, Error> {
     let now = Clock::of_this_machine().wall();
     let Some(due) = context.state.weekly_drills()?.into_iter().find(|drill| drill.is_due(now)) else { return Ok(None) };
-    let (server, again) = match &due.node {
+    let (server, retry_command) = match &due.node {
         Some(node) => (node.to_string(), format!("belay drill --node {node}")),
         None => (belay_journal::this_process().host, "belay drill".to_owned()),
     };
     let context = &Context::new(context.state.clone(), due.node, context.screen);
     // Record the drill first, so that one that crashes the machine is not repeated after every boot.
     note_drill(context, Some(false))?;
-    let (held, code, (run, says)) =
-        match async { drill(context, prepare(context, &DRILL, Mode::Yes).await?).await }.await {
-            Ok(ended) => {
-                let code = ended.report.as_ref().and_then(|report| report.code());
-                (
-                    ended.exit == Exit::Done,
-                    code,
-                    ended.report.map(|report| (report.run, report.verdict)).unwrap_or_default(),
-                )
-            }
-            Err(error) => (
-                false,
-                Some(error.code),
-                (String::new(), format!("The rollback drill could not be run: {}.", error.message)),
-            ),
-        };
-    let verdict = if held { "passed" } else { "failed" };
+    let result = async { drill(context, prepare(context, &DRILL, Mode::Yes).await?).await }.await;
+    let has_passed = result.as_ref().is_ok_and(|ended| ended.exit == Exit::Done);
+    let (code, run, summary) = match result {
+        Ok(Ended { report: Some(report), .. }) => (report.code(), report.run, report.verdict),
+        Ok(_) => (None, String::new(), String::new()),
+        Err(error) => {
+            (Some(error.code), String::new(), format!("The rollback drill could not be run: {}.", error.message))
+        }
+    };
+    let verdict = if has_passed { "passed" } else { "failed" };
     Ok(Some(Message {
         event: "drilled",
         run,
-        state: if held { "held" } else { "did-not-hold" }.to_owned(),
+        state: if has_passed { "held" } else { "did-not-hold" }.to_owned(),
         code,
-        text: format!("Weekly drill {verdict} on {server}: {says}"),
-        next: if held { Vec::new() } else { vec![again] },
-        level: if held { Level::Routine } else { Level::Bad },
+        text: format!("Weekly drill {verdict} on {server}: {summary}"),
+        next: if has_passed { Vec::new() } else { vec![retry_command] },
+        level: if has_passed { Level::Routine } else { Level::Bad },
     }))
 }

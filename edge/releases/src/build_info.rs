@@ -24,7 +24,12 @@ const MAX_FRAMES: usize = 64;
 pub(crate) fn read<R: Read + Seek>(open: impl Fn() -> Option<R>) -> Option<Components> {
     let (mut k3s, mut runc) = (None, None);
     read_programs(open, &[K3S, "bin/runc"], |name, program| {
-        *(if name == K3S { &mut k3s } else { &mut runc }) = find_map(program, GO_MAGIC, |_, record| modules(record));
+        let module_list = find_map(program, GO_MAGIC, |_, record| modules(record));
+        if name == K3S {
+            k3s = module_list;
+        } else {
+            runc = module_list;
+        }
     });
     Some(Components { runc: runc.and_then(|text| runc_version(&text)), ..components(&k3s?)? })
 }
@@ -46,7 +51,9 @@ pub(crate) fn read_programs<R: Read + Seek>(
         });
         wanted.take(names.len()).map(|(name, mut entry)| read(name, &mut entry)).last()
     };
-    let (Some(mut file), mut frames) = (open(), 0) else { return };
+    let Some(mut file) = open() else { return };
+    let mut frames = 0;
+    // Try each possible start of the archive. Returning `Some` ends the search.
     find_map(&mut file, ZSTD_MAGIC, |offset, _| {
         frames += 1;
         if frames > MAX_FRAMES { Some(()) } else { read_archive(offset) }
@@ -69,10 +76,10 @@ pub(crate) fn find_map<T>(
 ) -> Option<T> {
     let (mut window, mut offset) = (Vec::new(), 0);
     loop {
-        let lacking = 2 * MAX_RECORD - window.len();
-        let is_end = (&mut *from).take(lacking as u64).read_to_end(&mut window).ok()? < lacking;
-        let mut places = memchr::memmem::find_iter(&window, magic).take_while(|at| is_end || *at < MAX_RECORD);
-        let found = places.find_map(|at| parse(offset + at as u64, window.get(at..)?));
+        let bytes_to_read = 2 * MAX_RECORD - window.len();
+        let is_end = (&mut *from).take(bytes_to_read as u64).read_to_end(&mut window).ok()? < bytes_to_read;
+        let mut positions = memchr::memmem::find_iter(&window, magic).take_while(|at| is_end || *at < MAX_RECORD);
+        let found = positions.find_map(|at| parse(offset + at as u64, window.get(at..)?));
         if found.is_some() || is_end {
             return found;
         }
@@ -85,8 +92,14 @@ pub(crate) fn find_map<T>(
 /// between two 16-byte markers.
 pub(crate) fn modules(record: &[u8]) -> Option<String> {
     let has_inline_strings = record.get(15)? & 2 != 0;
-    let (go_version, rest) = split_string(record.get(32..).filter(|_| has_inline_strings)?)?;
-    let (marked, _) = split_string(rest).filter(|_| go_version.starts_with(b"go"))?;
+    if !has_inline_strings {
+        return None;
+    }
+    let (go_version, rest) = split_string(record.get(32..)?)?;
+    if !go_version.starts_with(b"go") {
+        return None;
+    }
+    let (marked, _) = split_string(rest)?;
     String::from_utf8(marked.get(16..marked.len().checked_sub(16)?)?.to_vec()).ok()
 }
 

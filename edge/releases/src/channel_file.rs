@@ -31,7 +31,7 @@ pub async fn read_channel_file(place: &str) -> Result<ChannelFile, ChannelFileEr
             Location::Url(url) => error.to_string().replace(url, "its server"),
             Location::Path(_) => error.to_string(),
         };
-        if error.may_pass() { ChannelFileError::Unanswered(why) } else { ChannelFileError::Wrong(why) }
+        if error.is_transient() { ChannelFileError::Unanswered(why) } else { ChannelFileError::Wrong(why) }
     })?;
     if bytes.len() > ChannelFile::LONGEST {
         return Err(wrong(&format!("it is longer than {} bytes", ChannelFile::LONGEST)));

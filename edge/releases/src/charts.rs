@@ -13,7 +13,7 @@ use super::Release;
 use super::build_info::{K3S, find_map, read_programs};
 
 #[derive(Serialize, Deserialize)]
-struct Kept {
+struct CacheEntry {
     sha256: Digest,
     /// The Belay version that wrote this entry. Another version may analyze templates more accurately.
     belay: String,
@@ -25,19 +25,19 @@ impl Release {
     /// to the binary.
     pub async fn charts(&self) -> BTreeMap<String, Reads> {
         let (binary, belay) = (self.path.clone(), env!("CARGO_PKG_VERSION").to_owned());
-        let beside = binary.with_extension("charts.json");
-        let kept = std::fs::read(&beside).ok().and_then(|json| serde_json::from_slice::<Kept>(&json).ok());
-        if let Some(kept) = kept.filter(|kept| kept.sha256 == self.digest && kept.belay == belay) {
-            return kept.charts;
+        let cache_file = binary.with_extension("charts.json");
+        let entry = std::fs::read(&cache_file).ok().and_then(|json| serde_json::from_slice::<CacheEntry>(&json).ok());
+        if let Some(entry) = entry.filter(|entry| entry.sha256 == self.digest && entry.belay == belay) {
+            return entry.charts;
         }
         log::info!("Reading the charts in {} …", self.tag);
         let charts = tokio::task::spawn_blocking(at_low_priority(move || find_charts(|| File::open(&binary).ok())))
             .await
             .unwrap_or_default();
-        let kept = Kept { sha256: self.digest, belay, charts };
+        let entry = CacheEntry { sha256: self.digest, belay, charts };
         // If the result cannot be cached, the next command unpacks the binary again.
-        let _ = durable::replace(&beside, &serde_json::to_vec(&kept).unwrap_or_default(), 0o600);
-        kept.charts
+        let _ = durable::replace(&cache_file, &serde_json::to_vec(&entry).unwrap_or_default(), 0o600);
+        entry.charts
     }
 }
 

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{Release, build_info, digest_of, image_list};
 
 #[derive(Serialize, Deserialize)]
-struct Kept {
+struct CacheEntry {
     sha256: Digest,
     components: Option<Components>,
 }
@@ -19,10 +19,10 @@ struct Kept {
 impl Release {
     /// Returns `None` if the components cannot be read from the binary.
     pub async fn components(&self) -> Option<Components> {
-        if let Some(kept) = self.kept() {
-            return kept.components;
+        if let Some(cache_entry) = self.cache_entry() {
+            return cache_entry.components;
         }
-        let contents = Kept { sha256: self.digest, components: components_of(&self.path, self.digest).await };
+        let contents = CacheEntry { sha256: self.digest, components: components_of(&self.path, self.digest).await };
         // If the result cannot be cached, the next command unpacks the binary again.
         let _ = durable::replace(&path_beside(&self.path), &serde_json::to_vec(&contents).unwrap_or_default(), 0o600);
         contents.components
@@ -31,11 +31,11 @@ impl Release {
     /// Like [`Self::components`], but only if that needs no unpacking.
     #[must_use]
     pub fn kept_components(&self) -> Option<Components> {
-        self.kept()?.components
+        self.cache_entry()?.components
     }
 
-    fn kept(&self) -> Option<Kept> {
-        read_kept(&self.path).filter(|kept| kept.sha256 == self.digest)
+    fn cache_entry(&self) -> Option<CacheEntry> {
+        read_cache_entry(&self.path).filter(|cache_entry| cache_entry.sha256 == self.digest)
     }
 }
 
@@ -52,7 +52,7 @@ async fn components_of(binary: &Path, digest: Digest) -> Option<Components> {
 /// What [`Release::components`] has found in a binary of the cache.
 #[must_use]
 pub fn kept_components(binary: &Path) -> Option<Components> {
-    read_kept(binary)?.components
+    read_cache_entry(binary)?.components
 }
 
 /// Returns what is cached about this binary's release: its components and its image list.
@@ -62,7 +62,7 @@ pub fn kept_contents(binary: &Path) -> Contents {
     Contents::of_release(kept_components(binary).as_ref(), &image_list::parse(&list).unwrap_or_default())
 }
 
-fn read_kept(binary: &Path) -> Option<Kept> {
+fn read_cache_entry(binary: &Path) -> Option<CacheEntry> {
     serde_json::from_slice(&std::fs::read(path_beside(binary)).ok()?).ok()
 }
 

@@ -15,7 +15,7 @@ use super::origin::Location;
 use super::{ReleaseError, digest_of, web};
 
 /// The number of consecutive times that a download may be interrupted without making progress.
-const MAX_BREAKS: u32 = 4;
+const MAX_INTERRUPTIONS: u32 = 4;
 
 /// The status of a download.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ impl WantedFile<'_> {
             return Ok(Arrival::Verified(size));
         }
         let arrival = self.fill_and_verify(&mut progress).await;
-        if !arrival.as_ref().is_err_and(ReleaseError::may_pass) {
+        if !arrival.as_ref().is_err_and(ReleaseError::is_transient) {
             let _ = durable::remove(&self.part());
         }
         arrival
@@ -86,10 +86,10 @@ impl WantedFile<'_> {
     async fn fill_and_verify(&self, progress: &mut impl FnMut(Download)) -> Result<Arrival, ReleaseError> {
         let part = self.part();
         let read = || digest_of(&part).map_err(ReleaseError::of_file("could not read back", &part));
-        let is_pieced = self.fill(progress).await?;
+        let was_resumed = self.fill(progress).await?;
         let (mut got, mut bytes) = read()?;
         // The part from an earlier attempt may belong to a different file, or a power failure may have corrupted it.
-        if got != self.digest && is_pieced {
+        if got != self.digest && was_resumed {
             self.discard_part()?;
             self.fill(progress).await?;
             (got, bytes) = read()?;
@@ -116,21 +116,21 @@ impl WantedFile<'_> {
             }
             Location::Url(url) => url,
         };
-        let (mut furthest, mut breaks) = (self.part_size(), 0);
+        let (mut furthest, mut interruptions) = (self.part_size(), 0);
         loop {
             let error = match self.request_rest(url, progress).await {
-                Err(error) if error.may_pass() => error,
+                Err(error) if error.is_transient() => error,
                 ended => return ended,
             };
             if self.part_size() > furthest {
-                (furthest, breaks) = (self.part_size(), 0);
+                (furthest, interruptions) = (self.part_size(), 0);
             }
-            if breaks == MAX_BREAKS {
+            if interruptions == MAX_INTERRUPTIONS {
                 return Err(error);
             }
             progress(Download::Broke(error.to_string()));
-            web::pause(breaks).await;
-            breaks += 1;
+            web::pause(interruptions).await;
+            interruptions += 1;
         }
     }
 
@@ -145,14 +145,14 @@ impl WantedFile<'_> {
                 answer => rest = Some(answer?),
             }
         }
-        let is_piece = |response: &reqwest::Response| response.status() == StatusCode::PARTIAL_CONTENT;
-        let mut response = match rest.filter(|response| !is_piece(response) || first_byte(response) == Some(bytes)) {
+        let is_partial = |response: &reqwest::Response| response.status() == StatusCode::PARTIAL_CONTENT;
+        let mut response = match rest.filter(|response| !is_partial(response) || first_byte(response) == Some(bytes)) {
             Some(response) => response,
             None => web::get(&client, url).await?,
         };
         // A server that ignores `Range` sends the whole file.
-        let is_rest = bytes > 0 && is_piece(&response);
-        if !is_rest {
+        let is_resumed = bytes > 0 && is_partial(&response);
+        if !is_resumed {
             self.discard_part()?;
             bytes = 0;
         }
@@ -161,7 +161,7 @@ impl WantedFile<'_> {
         loop {
             match (response.chunk().await, total) {
                 (Ok(Some(chunk)), _) => self.append(&mut file, &chunk, &mut bytes)?,
-                (Ok(None), _) if total.is_none_or(|total| total == bytes) => return Ok(is_rest),
+                (Ok(None), _) if total.is_none_or(|total| total == bytes) => return Ok(is_resumed),
                 (Err(error), None) => return Err(ReleaseError::Unreachable(url.to_owned(), error_with_causes(&error))),
                 _ => {
                     return Err(ReleaseError::Truncated {
@@ -212,9 +212,9 @@ async fn lock(directory: &Path, progress: &mut impl FnMut(Download)) -> Result<F
     let is_taken = || matches!(lock.try_lock(), Err(TryLockError::WouldBlock));
     if is_taken() {
         progress(Download::Waits);
-        let begun = tokio::time::Instant::now();
+        let started_at = tokio::time::Instant::now();
         while is_taken() {
-            if begun.elapsed() > LONGEST_WAIT {
+            if started_at.elapsed() > LONGEST_WAIT {
                 let why = std::io::Error::other("another belay process has held it for six hours");
                 return Err(ReleaseError::of_file("could not lock", directory)(why));
             }

@@ -79,14 +79,14 @@ impl ReleaseError {
     }
 
     /// Whether another attempt may succeed.
-    pub(crate) const fn may_pass(&self) -> bool {
+    pub(crate) const fn is_transient(&self) -> bool {
         matches!(self, Self::Unreachable(..) | Self::Truncated { .. } | Self::Status { status: 408 | 429 | 500.., .. })
     }
 
     /// Whether the error means that the origin does not have the file. An S3 bucket returns 403 in that case.
     pub(crate) fn means_no_such_file(&self) -> bool {
         match self {
-            Self::Status { .. } => !self.may_pass(),
+            Self::Status { .. } => !self.is_transient(),
             Self::File { what: "could not read", source, .. } => source.kind() == std::io::ErrorKind::NotFound,
             _ => false,
         }

@@ -11,7 +11,7 @@ use belay_journal::durable;
 
 use super::download::{Arrival, WantedFile};
 use super::origin::Location;
-use super::trust::{Listed, Trust, keep_signature};
+use super::trust::{Listed, Trust, cache_signature};
 use super::{Archive, Download, Origin, ReleaseError, image_list, read_location, sums, web};
 
 /// The largest binary that is accepted. Those of the K3s project have up to 80 MiB, and some other builds 110 MiB.
@@ -81,38 +81,41 @@ pub async fn fetch(
     let sums_at = origin.location_of(tag, &sums_name(arch));
     let listed_in = |sums: &str| sums::find(sums, name, &sums_at.to_string());
     let (pins, cached) = (&trust.pins, &cache.join(tag.tag()));
-    let (digest, size, sums, (trust, signature)) =
-        match pins.iter().find_map(|&pinned| Some((pinned, binary(pinned).cached_size()?))) {
-            Some((pinned, size)) => {
-                let sums = tokio::time::timeout(SHORT_WAIT, read_text(&sums_at)).await.ok().and_then(Result::ok);
-                let sums = sums.filter(|sums| listed_in(sums).is_ok_and(|listed| listed == pinned));
-                let judged =
-                    trust.judge(&Listed { origin, tag, arch, sums: sums.as_deref(), binary: pinned, cached }).await?;
-                (pinned, size, sums, judged)
+    let cached_pin = pins.iter().find_map(|&pinned| Some((pinned, binary(pinned).cached_size()?)));
+    let (digest, size, sums, (trust, signature)) = match cached_pin {
+        // The cache has a pinned binary, so the origin's checksums are optional.
+        Some((pinned, size)) => {
+            let sums = tokio::time::timeout(SHORT_WAIT, read_text(&sums_at)).await.ok().and_then(Result::ok);
+            let sums = sums.filter(|sums| listed_in(sums).is_ok_and(|listed| listed == pinned));
+            let trust_and_signature =
+                trust.judge(&Listed { origin, tag, arch, sums: sums.as_deref(), binary: pinned, cached }).await?;
+            (pinned, size, sums, trust_and_signature)
+        }
+        None => {
+            origin.ensure_exists()?;
+            let sums = read_text_with_retries(&sums_at).await?;
+            let listed = listed_in(&sums)?;
+            if let Some(&pinned) = pins.first()
+                && !pins.contains(&listed)
+            {
+                let (origin, name) = (sums_at.to_string(), name.to_owned());
+                return Err(ReleaseError::NotPinned { origin, name, listed, pinned });
             }
-            None => {
-                origin.ensure_exists()?;
-                let sums = read_text_patiently(&sums_at).await?;
-                let listed = listed_in(&sums)?;
-                if let Some(&pinned) = pins.first().filter(|_| !pins.contains(&listed)) {
-                    let (origin, name) = (sums_at.to_string(), name.to_owned());
-                    return Err(ReleaseError::NotPinned { origin, name, listed, pinned });
-                }
-                let judged =
-                    trust.judge(&Listed { origin, tag, arch, sums: Some(&sums), binary: listed, cached }).await?;
-                match binary(listed).download(&mut progress).await? {
-                    Arrival::Verified(size) => (listed, size, Some(sums), judged),
-                    Arrival::Wrong { error, .. } => return Err(error),
-                }
+            let trust_and_signature =
+                trust.judge(&Listed { origin, tag, arch, sums: Some(&sums), binary: listed, cached }).await?;
+            match binary(listed).download(&mut progress).await? {
+                Arrival::Verified(size) => (listed, size, Some(sums), trust_and_signature),
+                Arrival::Wrong { error, .. } => return Err(error),
             }
-        };
+        }
+    };
     let list = path.with_file_name(IMAGE_LIST);
     if let Some(sums) = &sums {
-        keep(&path.with_file_name(sums_name(arch)), Some(sums))?;
-        keep_signature(&path, arch, signature.as_deref())?;
+        update_cache_file(&path.with_file_name(sums_name(arch)), Some(sums))?;
+        cache_signature(&path, arch, signature.as_deref())?;
         match read_image_list(&origin.location_of(tag, IMAGE_LIST)).await {
-            Ok(images) => keep(&list, images.map(|images| images.join("\n") + "\n").as_deref())?,
-            Err(error) if error.may_pass() && list.exists() => {}
+            Ok(images) => update_cache_file(&list, images.map(|images| images.join("\n") + "\n").as_deref())?,
+            Err(error) if error.is_transient() && list.exists() => {}
             Err(error) => return Err(error),
         }
     }
@@ -132,7 +135,7 @@ pub async fn fetch(
 
 /// `None` if the origin has no list.
 async fn read_image_list(at: &Location) -> Result<Option<Vec<String>>, ReleaseError> {
-    let text = match read_text_patiently(at).await {
+    let text = match read_text_with_retries(at).await {
         Ok(text) if web::is_page(&text) => return Ok(None),
         Err(error) if error.means_no_such_file() => return Ok(None),
         read => read?,
@@ -146,7 +149,7 @@ async fn read_image_list(at: &Location) -> Result<Option<Vec<String>>, ReleaseEr
 }
 
 /// Updates a small file in the cache to match the origin. `None` removes the file.
-pub(crate) fn keep(path: &Path, text: Option<&str>) -> Result<(), ReleaseError> {
+pub(crate) fn update_cache_file(path: &Path, text: Option<&str>) -> Result<(), ReleaseError> {
     let kept = match text {
         _ if std::fs::read_to_string(path).ok().as_deref() == text => Ok(()),
         Some(text) => durable::replace(path, text.as_bytes(), 0o600),
@@ -181,10 +184,10 @@ pub(crate) async fn read_text(at: &Location) -> Result<String, ReleaseError> {
 }
 
 /// Makes up to three attempts. More would delay the error too long on an offline machine.
-pub(crate) async fn read_text_patiently(at: &Location) -> Result<String, ReleaseError> {
+pub(crate) async fn read_text_with_retries(at: &Location) -> Result<String, ReleaseError> {
     for breaks in 0..2 {
         match read_text(at).await {
-            Err(error) if error.may_pass() => web::pause(breaks).await,
+            Err(error) if error.is_transient() => web::pause(breaks).await,
             read => return read,
         }
     }

@@ -7,7 +7,7 @@ use std::path::Path;
 use belay_facts::{Digest, K3sVersion};
 use minisign_verify::{PublicKey, Signature};
 
-use super::release::{SHORT_WAIT, file_name, keep, read_text, read_text_patiently, sums_name};
+use super::release::{SHORT_WAIT, file_name, read_text, read_text_with_retries, sums_name, update_cache_file};
 use super::{Origin, ReleaseError, sums};
 
 /// The prefixes of a plan's trust description when the user has overridden the witness.
@@ -109,8 +109,10 @@ pub async fn ask_witness(
     }
     for (name, digest) in files {
         match sums::find(&text, name, "") {
-            Ok(own) if own == *digest => {}
-            Ok(own) => return Err(contradicts(format!("`{name}` of {tag} is {own}, not {digest}"))),
+            Ok(witness_digest) if witness_digest == *digest => {}
+            Ok(witness_digest) => {
+                return Err(contradicts(format!("`{name}` of {tag} is {witness_digest}, not {digest}")));
+            }
             Err(_) => return Err(contradicts(format!("{tag} has no `{name}`"))),
         }
     }
@@ -122,8 +124,8 @@ pub(crate) fn signature_name(arch: &str) -> String {
 }
 
 /// Caches the signature next to the checksums, so that the binary can be verified offline.
-pub(crate) fn keep_signature(binary: &Path, arch: &str, signature: Option<&str>) -> Result<(), ReleaseError> {
-    signature.map_or(Ok(()), |text| keep(&binary.with_file_name(signature_name(arch)), Some(text)))
+pub(crate) fn cache_signature(binary: &Path, arch: &str, signature: Option<&str>) -> Result<(), ReleaseError> {
+    signature.map_or(Ok(()), |text| update_cache_file(&binary.with_file_name(signature_name(arch)), Some(text)))
 }
 
 async fn verify_signature(key: &str, listed: &Listed<'_>) -> Result<String, ReleaseError> {
@@ -133,7 +135,7 @@ async fn verify_signature(key: &str, listed: &Listed<'_>) -> Result<String, Rele
         |why: &dyn std::fmt::Display| ReleaseError::Unsigned { signature: at.to_string(), why: why.to_string() };
     let from_cache = |name: String| std::fs::read_to_string(cached.join(name));
     let (sums, signature) = match listed.sums {
-        Some(sums) => match read_text_patiently(&at).await {
+        Some(sums) => match read_text_with_retries(&at).await {
             Err(error) if error.means_no_such_file() => return Err(unsigned(&"there is no such file")),
             signature => (sums.to_owned(), signature?),
         },

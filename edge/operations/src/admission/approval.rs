@@ -35,7 +35,7 @@ pub fn read_approval(file: &Path) -> Result<String, Error> {
 /// The approval that comes with a request.
 pub fn approval_of(request: &Request) -> Result<Option<String>, Error> {
     let file = match request {
-        Request::Upgrade(asked) => asked.approval.clone(),
+        Request::Upgrade(options) => options.approval.clone(),
         Request::Apply { file, approval, .. } => {
             approval.clone().or_else(|| Some(approval_beside(file)).filter(|it| it.exists()))
         }
@@ -47,7 +47,9 @@ pub fn approval_of(request: &Request) -> Result<Option<String>, Error> {
 
 /// Refuses a run that one of its nodes would refuse. With `keep`, the nodes store the approval for the run, and for resuming it.
 pub async fn ensure_approved(context: &Context, prepared: &Prepared, keep: bool) -> Result<(), Error> {
-    if let Some(last) = prepared.later.last().filter(|_| prepared.needing_approval().next().is_some()) {
+    if let Some(last) = prepared.later.last()
+        && prepared.needing_approval().next().is_some()
+    {
         return Err(Error::refused(
             ErrorCode::ApprovalRequired,
             format!("the upgrade path to {last} has several hops, and each needs its own approval"),
@@ -55,14 +57,18 @@ pub async fn ensure_approved(context: &Context, prepared: &Prepared, keep: bool)
         .with_hint(format!("start with the first hop: belay plan {} -o PLAN", prepared.plan.to)));
     }
     let hosts = hosts(context, &prepared.plan);
-    let (mut answers, turns) = (Vec::new(), Arc::new(Semaphore::new(LOGINS_AT_ONCE)));
+    let mut answers = Vec::new();
+    let login_permits = Arc::new(Semaphore::new(LOGINS_AT_ONCE));
     for node in prepared.needing_approval() {
         let (Some(host), Some(artifact)) = (hosts.get(node.node()), node.artifacts.first()) else { continue };
-        let (run, signed) = (prepared.plan.id.clone(), prepared.approval.clone());
-        let asked = Approve { run, binary: artifact.sha256, restores: node.goal == Goal::Restore, signed, keep };
-        let (name, to, turns) = (node.node().to_owned(), host.destination.clone(), Arc::clone(&turns));
-        let asking = async move {
-            let _turn = turns.acquire().await;
+        let run = prepared.plan.id.clone();
+        let signed = prepared.approval.clone();
+        let options = Approve { run, binary: artifact.sha256, restores: node.goal == Goal::Restore, signed, keep };
+        let name = node.node().to_owned();
+        let to = host.destination.clone();
+        let login_permits = Arc::clone(&login_permits);
+        let verification = async move {
+            let _permit = login_permits.acquire().await;
             let mut link = open_link(to.as_ref()).await?;
             if link.only_plans() && !keep {
                 log::info!(
@@ -70,21 +76,22 @@ pub async fn ensure_approved(context: &Context, prepared: &Prepared, keep: bool)
                 );
                 return Ok(Ok(()));
             }
-            Ok::<_, LinkError>(link.approve(asked).await.map(drop))
+            Ok::<_, LinkError>(link.approve(options).await.map(drop))
         };
-        answers.push((node, tokio::spawn(asking)));
+        answers.push((node, tokio::spawn(verification)));
     }
     for (node, answer) in answers {
         answer.await.map_err(Error::internal)??.map_err(|error| {
             let error = Error::from(error);
-            let how = (node.goal != Goal::Restore && prepared.approval.is_none()).then_some(match context.is_in_pass {
-                true => "to have the policy write a plan for approval, set `approval: true`",
-                false => {
-                    "write the plan to approve with `belay plan -o PLAN`. `belay apply PLAN` finds its approval \
+            let hint =
+                (node.goal != Goal::Restore && prepared.approval.is_none()).then_some(match context.is_reconciling {
+                    true => "to have the policy write a plan for approval, set `approval: true`",
+                    false => {
+                        "write the plan to approve with `belay plan -o PLAN`. `belay apply PLAN` finds its approval \
                     automatically; other commands take --approval FILE"
-                }
-            });
-            Error { message: format!("{} refuses the run: {}", node.node(), error.message), ..error }.with_hints(how)
+                    }
+                });
+            Error { message: format!("{} refuses the run: {}", node.node(), error.message), ..error }.with_hints(hint)
         })?;
     }
     Ok(())

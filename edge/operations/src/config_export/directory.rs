@@ -29,7 +29,7 @@ fn first_line(file: &str) -> String {
     format!("# {file}, written by `belay config export`")
 }
 
-fn is_own(dir: &Path, file: &str) -> bool {
+fn is_written_by_belay(dir: &Path, file: &str) -> bool {
     let path = dir.join(file);
     // An editor or Git may have added a byte order mark, or changed the line endings.
     let is_marked = |text: String| text.trim_start_matches('\u{feff}').lines().next() == Some(&first_line(file));
@@ -38,15 +38,21 @@ fn is_own(dir: &Path, file: &str) -> bool {
 
 /// `texts` has every node of the cluster, with `None` for one that the user left out.
 pub(super) fn write(dir: &Path, texts: &BTreeMap<String, Option<String>>) -> Result<Exported, Error> {
-    let mut done = Exported::default();
+    let mut export = Exported::default();
     let list = texts.keys().map(|node| format!("- {node}\n")).collect();
     let mut files = BTreeMap::from([(LIST.to_owned(), Some(list))]);
     for (node, text) in texts {
         files.insert(file_of(node)?, text.clone());
-        if text.is_some() { &mut done.nodes } else { &mut done.left_out }.push(node.clone());
+        if text.is_some() {
+            export.nodes.push(node.clone());
+        } else {
+            export.left_out.push(node.clone());
+        }
     }
-    let new = || files.iter().filter_map(|(file, text)| Some((file, text.as_ref()?)));
-    if let Some((file, _)) = new().find(|(file, _)| dir.join(file).symlink_metadata().is_ok() && !is_own(dir, file)) {
+    let files_to_write = || files.iter().filter_map(|(file, text)| Some((file, text.as_ref()?)));
+    if let Some((file, _)) =
+        files_to_write().find(|(file, _)| dir.join(file).symlink_metadata().is_ok() && !is_written_by_belay(dir, file))
+    {
         return Err(Error::refused(
             ErrorCode::PreconditionFailed,
             format!("{} was not written by an export, so Belay does not overwrite it", dir.join(file).display()),
@@ -61,22 +67,22 @@ pub(super) fn write(dir: &Path, texts: &BTreeMap<String, Option<String>>) -> Res
     if !dir.is_dir() {
         durable::create_dir(dir, 0o755).map_err(failed)?;
     }
-    for (file, text) in new() {
+    for (file, text) in files_to_write() {
         let text = format!("{}\n{text}", first_line(file));
         if !fs::read(dir.join(file)).is_ok_and(|earlier| earlier == text.as_bytes()) {
             durable::replace(&dir.join(file), text.as_bytes(), 0o644).map_err(failed)?;
-            done.written.push(file.clone());
+            export.written.push(file.clone());
         }
     }
     for entry in fs::read_dir(dir).map_err(failed)? {
         let file = entry.map_err(failed)?.file_name().to_string_lossy().into_owned();
-        if file.ends_with(".yaml") && !files.contains_key(&file) && is_own(dir, &file) {
+        if file.ends_with(".yaml") && !files.contains_key(&file) && is_written_by_belay(dir, &file) {
             durable::remove(&dir.join(&file)).map_err(failed)?;
-            done.removed.push(file);
+            export.removed.push(file);
         }
     }
-    done.removed.sort_unstable();
-    Ok(done)
+    export.removed.sort_unstable();
+    Ok(export)
 }
 
 /// The name comes from the cluster, so it must not be able to escape the directory.

@@ -3,7 +3,7 @@
 use belay_facts::ErrorCode;
 use belay_policy::SshServer;
 
-use super::site::{Edit, Site, side_by_side};
+use super::site::{ClusterView, Edit, run_concurrently};
 use super::{NodeResult, lock};
 use crate::context::Context;
 use crate::error::{Error, Kind};
@@ -19,7 +19,7 @@ pub async fn remove_enrolment(context: &Context, mode: Mode) -> Result<Vec<NodeR
             Error::refused(ErrorCode::NothingToDo, "Belay has no SSH key on this server").with_kind(Kind::NothingToDo)
         );
     };
-    let _lock = (mode != Mode::DryRun).then(|| lock(context)).transpose()?;
+    let _lock = if mode == Mode::DryRun { None } else { Some(lock(context)?) };
     if let Some(run) = open_run(context)? {
         return Err(Error::refused(
             ErrorCode::RunUnfinished,
@@ -30,8 +30,11 @@ pub async fn remove_enrolment(context: &Context, mode: Mode) -> Result<Vec<NodeR
     let mut enrolment = key.enrolment()?;
     enrolment.nodes.retain(|_, node| node.is_proven || node.line.is_some());
     let nodes: Vec<String> = enrolment.nodes.keys().cloned().collect();
-    let on = if nodes.is_empty() { "no node".to_owned() } else { nodes.join(", ") };
-    log::info!("Belay removes its line from root's authorized_keys on {on}, and then deletes {}.", key.path("key"));
+    let node_list = if nodes.is_empty() { "no node".to_owned() } else { nodes.join(", ") };
+    log::info!(
+        "Belay removes its line from root's authorized_keys on {node_list}, and then deletes {}.",
+        key.path("key")
+    );
     match mode {
         Mode::Plan | Mode::DryRun => {
             return Ok(nodes
@@ -45,7 +48,7 @@ pub async fn remove_enrolment(context: &Context, mode: Mode) -> Result<Vec<NodeR
     enrolment.is_on = false;
     key.keep(&enrolment)?;
 
-    let (edit, site) = (Edit::removing(&public_key), Site::read().await.ok());
+    let (edit, site) = (Edit::removing(&public_key), ClusterView::read().await.ok());
     if let Some(site) = &site
         && let Err(why) = site.api.remove_enrolment_pods().await
     {
@@ -55,10 +58,12 @@ pub async fn remove_enrolment(context: &Context, mode: Mode) -> Result<Vec<NodeR
     for (name, node) in &enrolment.nodes {
         logins.push((name.clone(), edit.clone().by_login(key.destination(name)?, node.address)));
     }
-    let mut removed = side_by_side(logins).await;
+    let mut removed = run_concurrently(logins).await;
     if let Some(site) = &site {
-        let left = removed.iter().filter(|(node, result)| result.is_err() && site.is_ready(node));
-        for (node, message) in site.run_pods(&left.map(|(node, _)| node.clone()).collect::<Vec<_>>(), &edit).await {
+        let failed_logins = removed.iter().filter(|(node, result)| result.is_err() && site.is_ready(node));
+        for (node, message) in
+            site.run_pods(&failed_logins.map(|(node, _)| node.clone()).collect::<Vec<_>>(), &edit).await
+        {
             if message.and_then(|message| SshServer::ensure_done(&message)).is_ok() {
                 removed.insert(node, Ok(()));
             }

@@ -1,4 +1,6 @@
 //! One round of enrolment: tries to log in to each node, runs a pod where that fails, and tries again.
+//!
+//! The pod adds the entry for Belay's SSH key to root's `authorized_keys`. This file calls that entry the *line*.
 
 use belay_facts::Destination;
 use belay_node::{Link, LinkError, SshError};
@@ -6,21 +8,21 @@ use belay_policy::{EnrolledNode, Enrolment, SshServer, Trouble};
 use belay_runner::Clock;
 use jiff::Timestamp;
 
-use super::site::{Edit, Site, side_by_side};
+use super::site::{ClusterView, Edit, run_concurrently};
 use crate::error::Error;
 use crate::logins::own_key::OwnKey;
 
 pub struct Round<'a> {
     key: &'a OwnKey,
-    site: &'a Site,
+    site: &'a ClusterView,
     public_key: String,
     enrolment: Enrolment,
 }
 
 impl<'a> Round<'a> {
-    pub async fn begin(key: &'a OwnKey, site: &'a Site, enrolment: Enrolment) -> Result<Self, Error> {
-        let (public_key, enrolment) =
-            (key.make(&site.server).await?, Enrolment { is_on: true, server: site.server.clone(), ..enrolment });
+    pub async fn begin(key: &'a OwnKey, site: &'a ClusterView, enrolment: Enrolment) -> Result<Self, Error> {
+        let public_key = key.make(&site.server).await?;
+        let enrolment = Enrolment { is_on: true, server: site.server.clone(), ..enrolment };
         key.keep(&enrolment)?;
         Ok(Self { key, site, public_key, enrolment })
     }
@@ -44,18 +46,18 @@ impl<'a> Round<'a> {
         }
         self.site.api.remove_enrolment_pods().await?;
         self.try_logins(nodes).await?;
-        let wanting = self.those(nodes, EnrolledNode::wants_pod);
-        let added = self.add_lines(&wanting).await?;
-        let had_no_key = self.those(&added, |node| node.sshd.as_ref().is_some_and(|sshd| !sshd.had_key));
+        let needing_pod = self.nodes_where(nodes, EnrolledNode::wants_pod);
+        let added = self.add_lines(&needing_pod).await?;
+        let had_no_key = self.nodes_where(&added, |node| node.sshd.as_ref().is_some_and(|sshd| !sshd.had_key));
         // Only the pod reveals that a node listens on another network. The line may lack this server's address in that network.
         let line = self.line();
-        let elsewhere = self.those(&added, |node| {
+        let on_other_network = self.nodes_where(&added, |node| {
             node.line.as_ref() != Some(&line) && node.sshd.as_ref().is_some_and(|sshd| sshd.address.is_some())
         });
-        self.add_lines(&elsewhere).await?;
+        self.add_lines(&on_other_network).await?;
         self.try_logins(&added).await?;
-        let in_vain = self.those(&had_no_key, |node| !node.is_proven);
-        self.take_lines_back(&in_vain).await?;
+        let still_failing = self.nodes_where(&had_no_key, |node| !node.is_proven);
+        self.remove_lines(&still_failing).await?;
         self.renew_lines(nodes).await
     }
 
@@ -63,13 +65,14 @@ impl<'a> Round<'a> {
     pub fn note_check(&mut self, nodes: &[String], now: Timestamp) -> Result<(), Error> {
         for name in nodes {
             let (line, node) = (self.line(), self.node(name));
-            node.checked_at = Some(now).filter(|_| !node.trouble.as_ref().is_some_and(Trouble::may_pass));
+            let is_transient = node.trouble.as_ref().is_some_and(Trouble::may_pass);
+            node.checked_at = if is_transient { None } else { Some(now) };
             node.checked_line = line;
         }
         self.key.keep(&self.enrolment)
     }
 
-    fn those(&mut self, nodes: &[String], is_wanted: impl Fn(&EnrolledNode) -> bool) -> Vec<String> {
+    fn nodes_where(&mut self, nodes: &[String], is_wanted: impl Fn(&EnrolledNode) -> bool) -> Vec<String> {
         nodes.iter().filter(|name| is_wanted(self.node(name))).cloned().collect()
     }
 
@@ -81,7 +84,7 @@ impl<'a> Round<'a> {
                 None => self.node(name).trouble = Some(Trouble::NoAddress),
             }
         }
-        for (name, login) in side_by_side(logins).await {
+        for (name, login) in run_concurrently(logins).await {
             let is_ready = self.site.is_ready(&name);
             self.node(&name).note_login(login, is_ready);
         }
@@ -90,8 +93,8 @@ impl<'a> Round<'a> {
 
     /// Returns the nodes to which the line was added.
     async fn add_lines(&mut self, nodes: &[String]) -> Result<Vec<String>, Error> {
-        let (line, had_none) = (self.line(), self.those(nodes, |node| node.line.is_none()));
-        had_none.iter().for_each(|name| self.node(name).line = Some(line.clone()));
+        let (line, had_no_line) = (self.line(), self.nodes_where(nodes, |node| node.line.is_none()));
+        had_no_line.iter().for_each(|name| self.node(name).line = Some(line.clone()));
         self.key.keep(&self.enrolment)?;
         let mut added = Vec::new();
         for (name, message) in self.site.run_pods(nodes, &self.site.adding(&self.public_key, &self.enrolment)).await {
@@ -102,7 +105,10 @@ impl<'a> Round<'a> {
                     added.push(name);
                 }
                 Err(trouble) => {
-                    node.line.take_if(|_| trouble.came_before_the_line() && had_none.contains(&name));
+                    // The line was recorded in advance, but this pod failed before it could write it.
+                    if trouble.came_before_the_line() && had_no_line.contains(&name) {
+                        node.line = None;
+                    }
                     node.trouble = Some(trouble);
                 }
             }
@@ -111,7 +117,7 @@ impl<'a> Round<'a> {
         Ok(added)
     }
 
-    async fn take_lines_back(&mut self, nodes: &[String]) -> Result<(), Error> {
+    async fn remove_lines(&mut self, nodes: &[String]) -> Result<(), Error> {
         for (name, message) in self.site.run_pods(nodes, &Edit::removing(&self.public_key)).await {
             match message.and_then(|message| SshServer::ensure_done(&message)) {
                 Ok(()) => self.node(&name).line = None,
@@ -124,7 +130,8 @@ impl<'a> Round<'a> {
     /// Updates the lines, so that they do not keep an address that this server no longer has.
     async fn renew_lines(&mut self, nodes: &[String]) -> Result<(), Error> {
         let line = self.line();
-        for name in self.those(nodes, |node| node.trouble.is_none() && node.line.as_ref().is_some_and(|it| *it != line))
+        for name in
+            self.nodes_where(nodes, |node| node.trouble.is_none() && node.line.as_ref().is_some_and(|it| *it != line))
         {
             match self
                 .site
@@ -144,8 +151,8 @@ impl<'a> Round<'a> {
 
 /// Succeeds only if the machine identifies itself with the node's name.
 pub async fn log_in(node: String, to: Destination) -> Result<(), Trouble> {
-    let asked = async { Link::open(&node, Some(&to)).await?.inspect(Clock::of_this_machine().wall()).await };
-    match Box::pin(asked).await {
+    let inspection = async { Link::open(&node, Some(&to)).await?.inspect(Clock::of_this_machine().wall()).await };
+    match Box::pin(inspection).await {
         Ok(found) if found.node.name.eq_ignore_ascii_case(&node) => Ok(()),
         Ok(found) => Err(Trouble::OtherNode(found.node.name)),
         Err(LinkError::Ssh(SshError::HostKeyChanged { .. })) => Err(Trouble::HostKeyChanged),

@@ -16,7 +16,8 @@ use crate::logins::link::LOGINS_AT_ONCE;
 
 const SCRIPT: &str = include_str!("authorized-keys.sh");
 
-pub struct Site {
+/// This server, the other nodes, and what is needed to run an enrolment pod on them.
+pub struct ClusterView {
     pub api: Api,
     pub server: String,
     pub others: Vec<KubeNode>,
@@ -50,7 +51,7 @@ impl Edit {
     }
 }
 
-impl Site {
+impl ClusterView {
     pub async fn read() -> Result<Self, Error> {
         Self::read_again("", &[]).await
     }
@@ -68,8 +69,8 @@ impl Site {
             false => link.inspect(Clock::of_this_machine().wall()).await?.node.name.to_lowercase(),
         };
         ensure_few_nodes(others.len()).map_err(|error| Error::refused(ErrorCode::Unsupported, error))?;
-        let own = others.iter().find(|node| node.name == server).cloned().unwrap_or_default();
-        let mut from: BTreeSet<IpAddr> = own.addresses().filter_map(|address| address.parse().ok()).collect();
+        let local = others.iter().find(|node| node.name == server).cloned().unwrap_or_default();
+        let mut from: BTreeSet<IpAddr> = local.addresses().filter_map(|address| address.parse().ok()).collect();
         from.extend(others.iter().filter_map(address_of).filter_map(own_address_towards));
         // A ready server is included even if the user left it out, because Belay asks it whether another server can be stopped.
         let is_left_out = |node: &KubeNode| {
@@ -78,7 +79,7 @@ impl Site {
         others.retain(|node| node.name != server && !is_left_out(node));
         let image = match std::env::var("BELAY_ENROL_IMAGE") {
             Ok(image) => image,
-            Err(_) => api.busybox_image(&own).await?,
+            Err(_) => api.busybox_image(&local).await?,
         };
         Ok(Self { api, server, others, image, from })
     }
@@ -114,14 +115,14 @@ impl Site {
     /// Returns the message of each node's pod.
     pub async fn run_pods(&self, nodes: &[String], edit: &Edit) -> BTreeMap<String, Result<String, Trouble>> {
         if !nodes.is_empty() {
-            let does = if edit.line.is_some() { "adds" } else { "removes" };
-            log::info!("a pod {does} Belay's authorized_keys line on {}", belay_report_model::names(nodes));
+            let verb = if edit.line.is_some() { "adds" } else { "removes" };
+            log::info!("a pod {verb} Belay's authorized_keys line on {}", belay_report_model::names(nodes));
         }
         let run = |node: &String| {
             let (api, pod) = (self.api.clone(), self.pod(node, edit.clone()));
             (node.clone(), async move { api.run_enrolment_pod(&pod).await })
         };
-        side_by_side(nodes.iter().map(run).collect()).await
+        run_concurrently(nodes.iter().map(run).collect()).await
     }
 }
 
@@ -132,18 +133,18 @@ fn address_of(node: &KubeNode) -> Option<IpAddr> {
 /// Looks up the kernel's routing table, without sending a packet.
 fn own_address_towards(node: IpAddr) -> Option<IpAddr> {
     let socket = UdpSocket::bind(if node.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).ok()?;
-    socket.connect((node, 22)).and_then(|()| socket.local_addr()).ok().map(|own| own.ip())
+    socket.connect((node, 22)).and_then(|()| socket.local_addr()).ok().map(|local| local.ip())
 }
 
-/// Works on several nodes at a time.
-pub async fn side_by_side<T: Send + 'static>(
+/// Runs the task of each node, a limited number at a time. Returns the results by node name.
+pub async fn run_concurrently<T: Send + 'static>(
     work: Vec<(String, impl Future<Output = T> + Send + 'static)>,
 ) -> BTreeMap<String, T> {
-    let (turns, mut running) = (Arc::new(Semaphore::new(LOGINS_AT_ONCE)), JoinSet::new());
+    let (login_permits, mut running) = (Arc::new(Semaphore::new(LOGINS_AT_ONCE)), JoinSet::new());
     for (node, task) in work {
-        let turns = Arc::clone(&turns);
+        let login_permits = Arc::clone(&login_permits);
         running.spawn(async move {
-            let _turn = turns.acquire().await;
+            let _permit = login_permits.acquire().await;
             (node, task.await)
         });
     }

@@ -15,14 +15,14 @@ use crate::error::Error;
 /// they also describe the cluster.
 #[must_use]
 pub fn without_left_out(facts: &Facts, options: &NodeOptions) -> Facts {
-    let mut judged = facts.clone();
+    let mut participants = facts.clone();
     let first = facts.asked_node().map(|node| node.name.clone());
-    judged.nodes.retain(|node| Some(&node.name) == first.as_ref() || !options.is_left_out(&node.name));
-    if let Some(cluster) = &mut judged.cluster {
-        let asked = options.with_all_servers(&cluster.nodes);
-        cluster.nodes.retain(|node| Some(&node.name) == first.as_ref() || !asked.is_left_out(&node.name));
+    participants.nodes.retain(|node| Some(&node.name) == first.as_ref() || !options.is_left_out(&node.name));
+    if let Some(cluster) = &mut participants.cluster {
+        let login_options = options.with_all_servers(&cluster.nodes);
+        cluster.nodes.retain(|node| Some(&node.name) == first.as_ref() || !login_options.is_left_out(&node.name));
     }
-    judged
+    participants
 }
 
 /// Logs in to all nodes of the cluster, and adds their facts. Returns how to reach each remote node. A single-node cluster needs no login.
@@ -32,33 +32,36 @@ pub async fn add_other_nodes(
     server: Option<&Destination>,
 ) -> Result<BTreeMap<String, Destination>, Error> {
     let nodes = || facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
-    let asked = facts.cluster.as_ref().map_or_else(|| options.clone(), |it| options.with_all_servers(&it.nodes));
+    let login_options =
+        facts.cluster.as_ref().map_or_else(|| options.clone(), |it| options.with_all_servers(&it.nodes));
     // Count the queried server even if it is left out. Otherwise Belay would never log in to a cluster's only agent.
-    let is_asked = |node: &KubeNode| facts.asked_node().is_some_and(|first| first.name == node.name);
-    let others = nodes().filter(|node| is_asked(node) || !asked.is_left_out(&node.name)).count() > 1;
+    let is_queried_server = |node: &KubeNode| facts.asked_node().is_some_and(|first| first.name == node.name);
+    let has_other_nodes =
+        nodes().filter(|node| is_queried_server(node) || !login_options.is_left_out(&node.name)).count() > 1;
     let mut ssh: BTreeMap<String, Destination> =
         facts.asked_node().zip(server).map(|(node, to)| (node.name.clone(), to.clone())).into_iter().collect();
     // If the servers share no datastore that Belay supports, a rule refuses them and explains why. Logging in would not help.
-    let is_alone = |node: &NodeFacts| match node.datastore.as_ref().map(DatastoreFacts::exact_kind) {
+    let has_unsupported_datastore = |node: &NodeFacts| match node.datastore.as_ref().map(DatastoreFacts::exact_kind) {
         Some(DatastoreKind::Sqlite) => true,
         Some(DatastoreKind::External) => !node.has_only_control_plane(),
         _ => false,
     };
-    let is_refused = nodes().filter(|node| node.has_api()).count() > 1 && facts.asked_node().is_some_and(is_alone);
-    if !others || is_refused {
+    let is_refused =
+        nodes().filter(|node| node.has_api()).count() > 1 && facts.asked_node().is_some_and(has_unsupported_datastore);
+    if !has_other_nodes || is_refused {
         if let Some(cluster) = facts.cluster.as_ref().filter(|cluster| !cluster.nodes.is_empty()) {
             options.ensure_in_cluster(&cluster.nodes)?;
         }
         return Ok(ssh);
     }
-    let (reached, problems) = reach_each(&asked, facts, server).await?;
-    let (of_left_out, problems): (Vec<_>, Vec<_>) =
+    let (reached, problems) = reach_each(&login_options, facts, server).await?;
+    let (excluded_problems, problems): (Vec<_>, Vec<_>) =
         problems.into_iter().partition(|problem| options.is_left_out(&problem.node));
     if !problems.is_empty() {
         let count = reached.len() + problems.len();
         return Err(refusal(problems, count));
     }
-    for problem in of_left_out {
+    for problem in excluded_problems {
         log::info!(
             "{} cannot confirm that another server can be stopped safely, so it counts as down: {}",
             problem.node,
@@ -80,7 +83,9 @@ pub async fn ask_for_lost_passwords(facts: &mut Facts, server: Option<&Destinati
     let others = facts.nodes.iter().skip(1);
     let lost = others.filter(|node| node.around.as_ref().is_some_and(|around| around.node_password == Some(false)));
     let lost: Vec<String> = lost.map(|node| node.name.clone()).collect();
-    if let Some(cluster) = facts.cluster.as_mut().filter(|_| !lost.is_empty()) {
+    if !lost.is_empty()
+        && let Some(cluster) = facts.cluster.as_mut()
+    {
         gather_passwords(&mut open_link(server).await?, &lost, cluster).await;
     }
     Ok(())

@@ -48,20 +48,21 @@ pub struct Inventory {
 impl Inventory {
     /// Reads a file or a folder, with the `group_vars` and `host_vars` that belong to it.
     pub fn read(path: &Path) -> Result<Self, Error> {
-        let here = std::env::current_dir().unwrap_or_else(|_| "/".into());
-        let config = Config::find(path, &here, &|name| std::env::var(name).ok().filter(|value| !value.is_empty()));
-        Self::from_sources(path, &here, ansible::ask(path), config)
+        let current_dir = std::env::current_dir().unwrap_or_else(|_| "/".into());
+        let config =
+            Config::find(path, &current_dir, &|name| std::env::var(name).ok().filter(|value| !value.is_empty()));
+        Self::from_sources(path, &current_dir, ansible::ask(path), config)
     }
 
     fn from_sources(
         path: &Path,
-        here: &Path,
+        current_dir: &Path,
         of_ansible: Result<Groups, String>,
         config: Config,
     ) -> Result<Self, Error> {
         let (has_ansible, mut unread) = (of_ansible.is_ok(), config.skipped);
         let groups = of_ansible.or_else(|why| {
-            let (groups, only_for_ansible) = files::read(path, here)?;
+            let (groups, only_for_ansible) = files::read(path, current_dir)?;
             if let Some(first) = only_for_ansible.first() {
                 if groups.is_empty() {
                     return Err(Error::refused(ErrorCode::InvalidInput, format!("{first}, and {why}"))
@@ -87,12 +88,12 @@ impl Inventory {
             return Err("the inventory has no hosts".to_owned());
         }
         let (mut by_name, mut by_address, mut by_short_name) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        for (place, host) in hosts.iter().enumerate() {
-            by_name.entry(one_spelling(&host.name)).or_insert(place);
+        for (index, host) in hosts.iter().enumerate() {
+            by_name.entry(normalized(&host.name)).or_insert(index);
             if let Some(address) = host.address() {
-                by_address.entry(one_spelling(&address)).or_insert(place);
+                by_address.entry(normalized(&address)).or_insert(index);
             }
-            by_short_name.entry(short_name(&host.name)).or_insert_with(Vec::new).push(place);
+            by_short_name.entry(short_name(&host.name)).or_insert_with(Vec::new).push(index);
         }
         let first_server = SERVER_GROUPS.iter().find_map(|group| groups.first_host_of(group));
         Ok(Self { file: file.to_owned(), hosts, by_name, by_address, by_short_name, first_server, unread: Vec::new() })
@@ -106,19 +107,19 @@ impl Inventory {
             _ => None,
         };
         let by_address =
-            || node.addresses().find_map(|address| self.hosts.get(*self.by_address.get(&one_spelling(address))?));
+            || node.addresses().find_map(|address| self.hosts.get(*self.by_address.get(&normalized(address))?));
         self.host_at(&node.name).or_else(by_address).or_else(by_short_name)
     }
 
     fn host_at(&self, name_or_address: &str) -> Option<&Host> {
-        let key = one_spelling(name_or_address);
+        let key = normalized(name_or_address);
         self.hosts.get(*self.by_name.get(&key).or_else(|| self.by_address.get(&key))?)
     }
 
-    /// How to reach the server. `typed` is the value of `--node`. It is used unchanged if it includes a user, and otherwise gets
+    /// How to reach the server. `given` is the value of `--node`. It is used unchanged if it includes a user, and otherwise gets
     /// its login from the inventory. Without it, the server is the first host in the server group.
-    pub fn server(&self, typed: Option<&Destination>) -> Result<Destination, Error> {
-        let Some(typed) = typed else {
+    pub fn server(&self, given: Option<&Destination>) -> Result<Destination, Error> {
+        let Some(given) = given else {
             let host = self.first_server.as_deref().and_then(|name| self.host_at(name)).ok_or_else(|| {
                 Error::refused(
                     ErrorCode::InvalidInput,
@@ -128,14 +129,14 @@ impl Inventory {
             })?;
             return host.destination(self, "--node ");
         };
-        let host = self.host_at(typed.host()).filter(|_| typed.user().is_none());
+        let host = self.host_at(given.host()).filter(|_| given.user().is_none());
         let warn = |error: &Error| log::warn!("{}", error.message);
         let found = host.and_then(|host| host.destination(self, "--node ").inspect_err(warn).ok());
-        Ok(found.map_or_else(|| typed.clone(), |found| found.clone().with_port(typed.port().or(found.port()))))
+        Ok(found.map_or_else(|| given.clone(), |found| found.clone().with_port(given.port().or(found.port()))))
     }
 }
 
-fn one_spelling(name: &str) -> String {
+fn normalized(name: &str) -> String {
     name.parse::<IpAddr>().map_or_else(|_| name.to_lowercase(), |address| address.to_string())
 }
 

@@ -70,17 +70,18 @@ impl NodeOptions {
     /// Restricts the options to these nodes. The plan supplies any login that the options do not specify.
     #[must_use]
     pub fn for_nodes(mut self, names: &[&str], plan: &Plan, cluster: &[KubeNode]) -> Self {
-        let wanted = |name: &str| names.iter().any(|one| one.eq_ignore_ascii_case(name));
+        let is_selected = |name: &str| names.iter().any(|one| one.eq_ignore_ascii_case(name));
         // Belay also queries the other servers.
-        let is_asked = |name: &str| wanted(name) || plan.servers.iter().any(|it| it.name.eq_ignore_ascii_case(name));
-        for (node, to) in Self::of_plan(plan).hosts.into_iter().filter(|(node, _)| is_asked(node)) {
+        let needs_login =
+            |name: &str| is_selected(name) || plan.servers.iter().any(|it| it.name.eq_ignore_ascii_case(name));
+        for (node, to) in Self::of_plan(plan).hosts.into_iter().filter(|(node, _)| needs_login(node)) {
             // Belay's own key may have been removed since planning. If it still exists, the enrolment provides the same login.
             if self.inventory.is_none() && !is_by_own_key(&to) {
                 self.hosts.entry(node).or_insert(to);
             }
         }
-        self.hosts.retain(|node, _| is_asked(node) && cluster.iter().any(|it| it.name.eq_ignore_ascii_case(node)));
-        self.without.extend(cluster.iter().map(|node| node.name.to_lowercase()).filter(|node| !wanted(node)));
+        self.hosts.retain(|node, _| needs_login(node) && cluster.iter().any(|it| it.name.eq_ignore_ascii_case(node)));
+        self.without.extend(cluster.iter().map(|node| node.name.to_lowercase()).filter(|node| !is_selected(node)));
         self
     }
 
@@ -101,9 +102,9 @@ impl NodeOptions {
     /// Drops the options for all nodes other than these.
     #[must_use]
     pub fn only_for(mut self, nodes: &[KubeNode]) -> Self {
-        let is_there = |name: &str| nodes.iter().any(|node| node.name.eq_ignore_ascii_case(name));
-        self.hosts.retain(|node, _| is_there(node));
-        self.without.retain(|node| is_there(node));
+        let is_listed = |name: &str| nodes.iter().any(|node| node.name.eq_ignore_ascii_case(name));
+        self.hosts.retain(|node, _| is_listed(node));
+        self.without.retain(|node| is_listed(node));
         self
     }
 
@@ -129,9 +130,9 @@ impl NodeOptions {
             self.hosts.keys().map(|node| ("--host", node)).chain(self.without.iter().map(|node| ("--without", node)));
         for (option, name) in named {
             if !nodes.iter().any(|node| node.name.to_lowercase() == *name) {
-                let there: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
+                let node_names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
                 return Err(Error::usage(format!("{option} {name}: the cluster has no such node"))
-                    .with_hint(format!("specify one of its nodes: {}", there.join(", ")))
+                    .with_hint(format!("specify one of its nodes: {}", node_names.join(", ")))
                     .with_detail(Detail::UnknownNode));
             }
         }

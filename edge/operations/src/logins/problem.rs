@@ -30,7 +30,7 @@ impl Problem {
     /// The problem if no helper answers on the node.
     pub fn of_link(route: &Route, error: &LinkError) -> Self {
         let node = &route.node;
-        let is_of_keys = matches!(
+        let is_key_error = matches!(
             error,
             LinkError::Ssh(SshError::Denied { .. } | SshError::HostKeyUnknown { .. } | SshError::HostKeyChanged { .. })
         );
@@ -52,7 +52,7 @@ impl Problem {
                 route.version
             )),
             Some(Away::Silent) => Some(format!("start {node}")),
-            None if is_of_keys && is_enrolled => Some("diagnose and fix it: belay auto enrol".to_owned()),
+            None if is_key_error && is_enrolled => Some("diagnose and fix it: belay auto enrol".to_owned()),
             None => error.hint(),
         };
         let is_unreachable = error.away() == Some(Away::Silent);
@@ -61,7 +61,7 @@ impl Problem {
             code: error.code(),
             why: error.to_string(),
             next,
-            lacks_key: is_of_keys && !is_enrolled,
+            lacks_key: is_key_error && !is_enrolled,
             is_unreachable,
         }
     }
@@ -87,15 +87,18 @@ impl Problem {
             return problem(format!("{at} is the node {}", found.node.name), other_address());
         }
         if found.node.role != route.role {
-            let (is, should) = (role_name(found.node.role), role_name(route.role));
-            return problem(format!("{at} runs K3s as {is}, but is {should} in this cluster"), other_address());
+            let (actual_role, expected_role) = (role_name(found.node.role), role_name(route.role));
+            return problem(
+                format!("{at} runs K3s as {actual_role}, but is {expected_role} in this cluster"),
+                other_address(),
+            );
         }
-        let ca_there = found.server_ca.as_ref().map(|ca| Digest::of(ca.as_bytes()));
-        if ca.is_some() && ca_there.is_none() {
+        let node_ca = found.server_ca.as_ref().map(|ca| Digest::of(ca.as_bytes()));
+        if ca.is_some() && node_ca.is_none() {
             let why = format!("cannot verify that {at} belongs to this cluster: it has no copy of the cluster CA");
             return problem(why, Some(format!("restart K3s on {node}, which downloads the CA certificate")));
         }
-        if ca.is_some() && ca != ca_there {
+        if ca.is_some() && ca != node_ca {
             let next = format!(
                 "specify the address of {node}: --host {node}=[USER@]HOST; or restart K3s there, if you have changed \
                  the cluster's CA since it started"
@@ -113,7 +116,9 @@ impl Problem {
             notes.push(format!("{node}: {}", why.trim_end_matches('.')));
             notes.extend(next.iter().map(|next| format!("{node}: next: {next}")));
         }
-        notes.extend(problems.iter().any(|problem| problem.lacks_key).then(|| OFFER.to_owned()));
+        if problems.iter().any(|problem| problem.lacks_key) {
+            notes.push(OFFER.to_owned());
+        }
         notes
     }
 }

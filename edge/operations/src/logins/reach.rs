@@ -43,22 +43,24 @@ pub async fn reach_each(
     facts: &Facts,
     server: Option<&Destination>,
 ) -> Result<(Vec<ReachedNode>, Vec<Problem>), Error> {
-    let (Some(cluster), Some(known)) = (facts.cluster.as_ref().filter(|it| !it.nodes.is_empty()), facts.asked_node())
+    let (Some(cluster), Some(queried_server)) =
+        (facts.cluster.as_ref().filter(|it| !it.nodes.is_empty()), facts.asked_node())
     else {
         let is_on_server = facts.asked_node().is_some_and(|node| node.role == belay_facts::NodeRole::Server);
         let code = if is_on_server { ErrorCode::ApiUnavailable } else { ErrorCode::PreconditionFailed };
         return Err(Error::refused(code, "could not list the nodes of the cluster")
             .with_hint("see why: belay check, on a server of the cluster or with --node"));
     };
-    let routes = routes(options, cluster, Known { name: &known.name, to: server }).await?;
+    let routes = routes(options, cluster, Known { name: &queried_server.name, to: server }).await?;
     // Without root, the digest may be that of a kubeconfig, which can have the same certificates in another form.
-    let ca = (known.helper.uid == 0).then_some(cluster.ca);
+    let ca = (queried_server.helper.uid == 0).then_some(cluster.ca);
     let mut logins = JoinSet::new();
-    let (turns, now) = (Arc::new(Semaphore::new(LOGINS_AT_ONCE)), facts.taken_at);
+    let login_permits = Arc::new(Semaphore::new(LOGINS_AT_ONCE));
+    let now = facts.taken_at;
     for route in routes {
-        let turns = Arc::clone(&turns);
+        let login_permits = Arc::clone(&login_permits);
         logins.spawn(async move {
-            let _turn = turns.acquire().await;
+            let _permit = login_permits.acquire().await;
             reach(route, ca, now).await
         });
     }

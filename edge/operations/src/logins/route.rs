@@ -66,6 +66,7 @@ fn note_what_is_unused(options: &NodeOptions, cluster: &ClusterFacts) {
     notes.iter().for_each(|note| log::info!("{inventory}: {note}"));
 }
 
+/// Returns the SSH destination of one node, in the order of precedence that the top of this file lists. `None` means this machine.
 pub async fn destination(
     options: &NodeOptions,
     node: &KubeNode,
@@ -133,16 +134,18 @@ impl Asked {
     fn destination(&self, name: &str, address: &str, user: Option<&str>) -> Option<Destination> {
         let to: Destination = address.parse().ok()?;
         let user = user.filter(|_| !self.names_user());
-        let (Some(by_name), Some(by_address), Some(usual)) = (&self.by_name, &self.by_address, &self.by_default) else {
+        let (Some(by_name), Some(by_address), Some(defaults)) = (&self.by_name, &self.by_address, &self.by_default)
+        else {
             return to.or_user(user).ok();
         };
-        let has_own_way = by_name.proxy_command.is_some() && by_name.proxy_command != by_address.proxy_command;
-        if has_own_way || !by_name.host.eq_ignore_ascii_case(name) {
+        let has_own_proxy = by_name.proxy_command.is_some() && by_name.proxy_command != by_address.proxy_command;
+        if has_own_proxy || !by_name.host.eq_ignore_ascii_case(name) {
             return name.parse().ok();
         }
-        let own_user = Some(by_name.user.as_str()).filter(|own| *own != usual.user && *own != by_address.user);
-        let port = by_name.port.filter(|_| by_name.port != usual.port && by_name.port != by_address.port);
-        let own_keys = by_name.keys.iter().filter(|key| !by_address.keys.contains(key) && by_name.keys != usual.keys);
+        let own_user = Some(by_name.user.as_str()).filter(|own| *own != defaults.user && *own != by_address.user);
+        let port = by_name.port.filter(|_| by_name.port != defaults.port && by_name.port != by_address.port);
+        let own_keys =
+            by_name.keys.iter().filter(|key| !by_address.keys.contains(key) && by_name.keys != defaults.keys);
         let jump = by_name.jump.clone().filter(|_| by_name.jump != by_address.jump);
         let key = own_keys.filter_map(|key| key_file(key)).next();
         to.with_port(port).with_key(key).with_jump(jump).ok()?.or_user(own_user.or(user)).ok()
@@ -151,12 +154,12 @@ impl Asked {
 
 /// Fails if two nodes would be reached at the same address, since one of them would be upgraded twice.
 fn ensure_different(routes: &[Route]) -> Result<(), Error> {
-    let place = |route: &Route| {
+    let endpoint = |route: &Route| {
         route.to.as_ref().map(|to| (to.host().to_lowercase(), to.port().unwrap_or(22), to.jump().map(str::to_owned)))
     };
-    let mut seen = BTreeMap::new();
+    let mut routes_by_endpoint = BTreeMap::new();
     for route in routes {
-        if let Some(other) = seen.insert(place(route), route) {
+        if let Some(other) = routes_by_endpoint.insert(endpoint(route), route) {
             let at = route.to.as_ref().map_or_else(|| "this machine".to_owned(), ToString::to_string);
             return Err(Error::refused(
                 ErrorCode::InvalidInput,

@@ -23,20 +23,24 @@ impl<'a> LaterHops<'a> {
 
     /// Continues as long as each run commits, and returns the result of the last one.
     pub async fn run_after(self, mut ended: Ended, context: &Context, mode: Mode) -> Result<Ended, Error> {
-        let mut reached = self.first;
+        let mut current_release = self.first;
         for release in self.later {
-            let (Request::Upgrade(asked), Exit::Done) = (self.request, ended.exit) else { break };
+            let (Request::Upgrade(upgrade), Exit::Done) = (self.request, ended.exit) else { break };
             let hop =
-                Request::Upgrade(Box::new(Upgrade { to: release.tag(), allows_hops: false, ..(**asked).clone() }));
-            let prepared = prepare(context, &hop, mode).await.map_err(|error| stopped_at(&reached, error))?;
-            (ended, reached) = (carry_out(context, prepared).await?, release);
+                Request::Upgrade(Box::new(Upgrade { to: release.tag(), allows_hops: false, ..(**upgrade).clone() }));
+            let prepared = prepare(context, &hop, mode).await.map_err(|error| stopped_at(&current_release, error))?;
+            ended = carry_out(context, prepared).await?;
+            current_release = release;
         }
         Ok(ended)
     }
 }
 
-fn stopped_at(reached: &K3sVersion, error: Error) -> Error {
-    Error { message: format!("K3s runs {reached} now, but the next hop cannot start: {}", error.message), ..error }
+fn stopped_at(current_release: &K3sVersion, error: Error) -> Error {
+    Error {
+        message: format!("K3s runs {current_release} now, but the next hop cannot start: {}", error.message),
+        ..error
+    }
 }
 
 #[cfg(test)]

@@ -29,12 +29,14 @@ pub async fn rehearse_rollback(
         return Err(Error::refused(ErrorCode::Halted, "the rollback was cancelled; nothing was changed"));
     }
     let mut risks = risks_of(server, &result);
-    risks.iter().for_each(|(_, says)| log::warn!("{says}"));
+    risks.iter().for_each(|(_, description)| log::warn!("{description}"));
     // Scripts depend on a multi-server rollback working without options, so only a failure on the clone blocks it.
-    let is_plain = !server.verifies_data && back.data != RollbackData::Keep;
+    let keeps_data_implicitly = !server.verifies_data && back.data != RollbackData::Keep;
     let has_failed = result.is_ok_and(|it| it.outcome == RehearsalOutcome::Failed);
     risks.retain(|(risk, _)| {
-        !back.accept.contains(risk) && (!is_plain || has_failed && *risk != RollbackRisk::DisabledFeatures)
+        let needs_acceptance =
+            if keeps_data_implicitly { has_failed && *risk != RollbackRisk::DisabledFeatures } else { true };
+        needs_acceptance && !back.accept.contains(risk)
     });
     if risks.is_empty() || mode == Mode::DryRun {
         return Ok(());
@@ -44,10 +46,10 @@ pub async fn rehearse_rollback(
     if mode == Mode::Ask {
         return context.screen.ask("Accept these risks?").map_err(|error| Error { hints: vec![hint], ..error });
     }
-    let says: Vec<String> = risks.into_iter().map(|(_, says)| says).collect();
+    let descriptions: Vec<String> = risks.into_iter().map(|(_, description)| description).collect();
     Err(Error::refused(
         ErrorCode::ConfirmationRequired,
-        format!("Nothing was changed yet: this rollback needs your acceptance. {}", says.join(". ")),
+        format!("Nothing was changed yet: this rollback needs your acceptance. {}", descriptions.join(". ")),
     )
     .with_hint(hint))
 }
@@ -79,16 +81,18 @@ async fn rehearse(context: &Context, server: &NodePlan, facts: &Facts) -> Result
 
 fn risks_of(server: &NodePlan, result: &Result<Rehearsal, String>) -> Vec<(RollbackRisk, String)> {
     let (earlier, later) = (server.to.minor_name(), server.from.minor_name());
-    let of_clone = match result {
+    let clone_risk = match result {
         Ok(result) if !result.objects.unserved.is_empty() => {
             let objects = &result.objects.unserved_objects;
             let mut names: Vec<&str> = objects.iter().take(MAX_NAMED).map(String::as_str).collect();
-            names.extend((objects.len() > MAX_NAMED).then_some("and more"));
-            let says = format!(
+            if objects.len() > MAX_NAMED {
+                names.push("and more");
+            }
+            let description = format!(
                 "Kubernetes {earlier} does not serve these objects. They stay stored, without effect until the next upgrade: {}",
                 names.join(", ")
             );
-            Some((RollbackRisk::UnservedObjects, says))
+            Some((RollbackRisk::UnservedObjects, description))
         }
         Ok(result) if result.outcome == RehearsalOutcome::Held => {
             log::info!("\n{} serves all {} stored objects.", server.to, result.objects.stored);
@@ -105,5 +109,5 @@ fn risks_of(server: &NodePlan, result: &Result<Rehearsal, String>) -> Vec<(Rollb
         Some(features) => format!("These features of Kubernetes {later} are switched off: {}", features.join(", ")),
         None => format!("The features that are new in Kubernetes {later} are switched off"),
     };
-    of_clone.into_iter().chain([(RollbackRisk::DisabledFeatures, features)]).collect()
+    clone_risk.into_iter().chain([(RollbackRisk::DisabledFeatures, features)]).collect()
 }

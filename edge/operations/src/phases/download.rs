@@ -36,17 +36,17 @@ pub struct DownloadedUpgrade {
 
 pub async fn download_upgrade(
     context: &Context,
-    asked: &Upgrade,
+    request: &Upgrade,
     checked: UpgradePreflight,
 ) -> Result<DownloadedUpgrade, Error> {
     let UpgradePreflight { options, path, mut cluster, canaries, drain } = checked;
     let (facts, mut knowledge) = (&mut cluster.facts, context.known()?.knowledge.clone());
     let mut releases = Vec::new();
     for arch in facts.nodes.iter().map(|node| node.arch.as_str()).collect::<BTreeSet<_>>() {
-        releases.push(download_release(context, &path.first, arch, &asked.source).await?);
+        releases.push(download_release(context, &path.first, arch, &request.source).await?);
     }
     if let Some(release) = releases.first() {
-        learn_from_binaries(context, asked, facts, release, &mut knowledge).await;
+        learn_from_binaries(context, request, facts, release, &mut knowledge).await;
     }
     facts.keep_rehearsals_of(&releases.iter().map(|release| release.digest).collect::<Vec<_>>());
     add_dropped_values(facts, releases.first()).await;
@@ -64,7 +64,7 @@ impl DownloadedUpgrade {
     /// Call this after all other checks that can refuse, so that a blocked policy does not copy etcd at each reconciliation.
     pub async fn add_remaining_objects(&mut self, context: &Context) -> Result<bool, Error> {
         // A policy reuses a recent copy if there is one, because its run may still be prevented from starting.
-        let adding = add_remaining_objects(&self.cluster.ssh, !context.is_in_pass, &mut self.cluster.facts);
+        let adding = add_remaining_objects(&self.cluster.ssh, !context.is_reconciling, &mut self.cluster.facts);
         let has_added = Box::pin(adding).await?;
         if has_added {
             self.judge_again()?;

@@ -45,19 +45,19 @@ pub struct GatheredUpgrade {
 
 pub async fn gather_upgrade(
     context: &Context,
-    asked: &Upgrade,
+    request: &Upgrade,
     resolved: ResolvedUpgrade,
 ) -> Result<GatheredUpgrade, Error> {
     let ResolvedUpgrade { target, options } = resolved;
-    let objects = asked.objects.unwrap_or(Objects::Quick);
+    let objects = request.objects.unwrap_or(Objects::Quick);
     let mut server = gather_facts_with(context.node(), Some(objects), true).await?.ensure_up()?;
     // The upgrade path depends only on the server, so it can be refused without logging in to other nodes.
-    let path = choose_path(context, asked, &server.facts, target).await?;
+    let path = choose_path(context, request, &server.facts, target).await?;
     add_rehearsals(&context.state, &mut server.facts)?;
     add_failed_upgrades(&context.state, &mut server.facts)?;
     add_measured_start(context, &mut server.facts);
     let cluster = GatheredFacts::with_other_nodes(server, &options.nodes, context.node()).await?;
-    let canaries = find_canaries(context, &asked.canaries, &cluster.participants()).await?;
+    let canaries = find_canaries(context, &request.canaries, &cluster.participants()).await?;
     Ok(GatheredUpgrade { options, path, cluster, canaries })
 }
 
@@ -104,15 +104,15 @@ impl GatheredFacts {
 
 async fn choose_path(
     context: &Context,
-    asked: &Upgrade,
+    request: &Upgrade,
     facts: &Facts,
     target: K3sVersion,
 ) -> Result<UpgradePath, Error> {
-    let path = match asked.allows_hops {
-        true => find_upgrade_path(context, &asked.source.channels, &asked.accept, facts, target).await?,
+    let path = match request.allows_hops {
+        true => find_upgrade_path(context, &request.source.channels, &request.accept, facts, target).await?,
         false => UpgradePath::direct(target),
     };
-    ensure_can_take_hops(asked, facts, &path)?;
+    ensure_can_take_hops(request, facts, &path)?;
     Ok(path)
 }
 

@@ -52,8 +52,10 @@ pub async fn preflight_upgrade(
     let mut obstacles = kured_blockers(context.node(), &cluster.facts).await?;
     obstacles.extend(drain.iter().flat_map(|drain| drain.blockers(&nodes_behind(&cluster.participants(), to))));
     set_blockers(&mut cluster.facts, obstacles);
-    let is_minor = cluster.facts.oldest_version().is_some_and(|oldest| oldest.minor != to.minor);
-    if let Some(facts) = cluster.facts.cluster.as_mut().filter(|_| asked.restart.restarts(is_minor)) {
+    let changes_minor = cluster.facts.oldest_version().is_some_and(|oldest| oldest.minor != to.minor);
+    if let Some(facts) = cluster.facts.cluster.as_mut()
+        && asked.restart.restarts(changes_minor)
+    {
         add_restart_candidates(context.node(), facts).await?;
     }
     Ok(UpgradePreflight { options, path, cluster, canaries, drain })
@@ -66,7 +68,7 @@ pub async fn preflight_reboot(
     mut cluster: GatheredFacts,
 ) -> Result<RebootPreflight, Error> {
     let knowledge = &context.known()?.knowledge;
-    let edge = VersionChange { from: running_version(&cluster.participants())?, to: None };
+    let version_change = VersionChange { from: running_version(&cluster.participants())?, to: None };
     let mut request = reboot_request(asked, &options, &cluster);
     ensure_can_reboot(context, &request, &cluster.facts)?;
 
@@ -74,15 +76,18 @@ pub async fn preflight_reboot(
     if cluster.facts.cluster.as_ref().is_some_and(|api| api.readiness.as_ref().is_some_and(|it| it.ok)) {
         request.survey = survey_for_reboot(context.node(), &cluster.facts).await?;
     }
-    let drain = match asked.drain.filter(|_| cluster.facts.cluster.is_some()) {
-        Some(within) => Some(survey_for_drain(context.node(), &cluster.facts, within).await?),
-        None => None,
+    let drain = match asked.drain {
+        Some(within) if cluster.facts.cluster.is_some() => {
+            Some(survey_for_drain(context.node(), &cluster.facts, within).await?)
+        }
+        _ => None,
     };
     let mut obstacles = request.blockers(&cluster.facts, drain.as_ref());
     obstacles.extend(kured_blockers(context.node(), &cluster.facts).await?);
     set_blockers(&mut cluster.facts, obstacles);
 
-    let mut findings = check_for(Operation::Reboot, &cluster.participants(), &edge, knowledge, &options.accepted);
+    let mut findings =
+        check_for(Operation::Reboot, &cluster.participants(), &version_change, knowledge, &options.accepted);
     findings.retain(|finding| !is_about_other_boot(finding, &request, &cluster.facts, knowledge));
     let findings = refuse_blocked(Operation::Reboot, &cluster, findings, knowledge)?;
     verify_applications(context, &options, &mut cluster.facts).await?;

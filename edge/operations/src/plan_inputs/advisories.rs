@@ -11,8 +11,8 @@ use crate::plan_inputs::judge::running_version;
 
 /// `None` if the facts have no K3s.
 pub fn count_advisories(facts: &Facts, to: Option<&K3sVersion>, knowledge: &Knowledge) -> Option<AdvisoryBalance> {
-    let edge = VersionChange { from: running_version(facts).ok()?, to: to.cloned() };
-    Some(advisory_balance(facts, &edge, knowledge, today()))
+    let version_change = VersionChange { from: running_version(facts).ok()?, to: to.cloned() };
+    Some(advisory_balance(facts, &version_change, knowledge, today()))
 }
 
 /// Recounts the advisories after an upgrade. `None` for any other run, and if no API server reported what is running.
@@ -20,8 +20,8 @@ pub fn count_advisories_after(context: &Context, run: &RunDir, after: &Facts) ->
     let plan = run.first_node_plan().ok().filter(|plan| plan.goal == Goal::Upgrade && after.cluster.is_some())?;
     let (before, knowledge) = (run.facts("facts.json")?, &mut context.known().ok()?.knowledge.clone());
     learn_cached_contents(context, &before, Some(&plan.to), knowledge);
-    let edge = VersionChange { from: running_version(&before).ok()?, to: Some(plan.to) };
-    Some(advisories_seen((&before, after), &edge, knowledge, today()))
+    let version_change = VersionChange { from: running_version(&before).ok()?, to: Some(plan.to) };
+    Some(advisories_seen((&before, after), &version_change, knowledge, today()))
 }
 
 /// Loads what earlier plans read from the cached target and running releases. This downloads nothing.

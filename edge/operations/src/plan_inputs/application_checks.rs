@@ -25,20 +25,20 @@ pub type ApplicationChecks = (Vec<ApplicationCheck>, Vec<String>);
 /// # Errors
 /// If the file is invalid (the error names the line), or if `--skip-check` names a check that does not exist.
 pub fn read_wanted_checks(wanted: &Checks) -> Result<ApplicationChecks, Error> {
-    let usual = Path::new(USUAL_FILE);
+    let default_file = Path::new(USUAL_FILE);
     let checks = match &wanted.file {
         Some(file) => read_check_file(file)?,
-        None if usual.exists() => read_check_file(usual)?,
+        None if default_file.exists() => read_check_file(default_file)?,
         None => Vec::new(),
     };
     if let Some(unknown) = wanted.skip.iter().find(|name| checks.iter().all(|check| check.name != **name)) {
         let names: Vec<&str> = checks.iter().map(|check| check.name.as_str()).collect();
-        let there =
+        let available =
             if names.is_empty() { "there are none".to_owned() } else { format!("there are: {}", names.join(", ")) };
-        return Err(Error::usage(format!("no application check is named `{unknown}`; {there}")));
+        return Err(Error::usage(format!("no application check is named `{unknown}`; {available}")));
     }
-    let (skipped, asked) = checks.into_iter().partition::<Vec<_>, _>(|check| wanted.skip.contains(&check.name));
-    Ok((asked, skipped.into_iter().map(|check| check.name).collect()))
+    let (skipped, selected) = checks.into_iter().partition::<Vec<_>, _>(|check| wanted.skip.contains(&check.name));
+    Ok((selected, skipped.into_iter().map(|check| check.name).collect()))
 }
 
 /// Reads a file of checks.
@@ -49,8 +49,8 @@ pub fn read_check_file(file: &Path) -> Result<Vec<ApplicationCheck>, Error> {
         "`belay help check` describes this file; docs/manual/applications.md has an example",
     )
     .map_err(Error::into_usage)?;
-    let place = |error: LineError| Error::usage(format!("{}: {error}", file.display()));
-    let written = read_own_checks(&text).map_err(place)?;
+    let error_in_file = |error: LineError| Error::usage(format!("{}: {error}", file.display()));
+    let written = read_own_checks(&text).map_err(error_in_file)?;
     if written.iter().any(|written| matches!(written.check.ask, Question::Command(_))) {
         ensure_only_owner_writes(file, "its commands, which Belay would run as you")?;
     }
@@ -58,7 +58,8 @@ pub fn read_check_file(file: &Path) -> Result<Vec<ApplicationCheck>, Error> {
     written
         .into_iter()
         .map(|written| {
-            let ask = resolve(written.check.ask, folder).map_err(|why| place(LineError { line: written.line, why }))?;
+            let ask = resolve(written.check.ask, folder)
+                .map_err(|why| error_in_file(LineError { line: written.line, why }))?;
             Ok(ApplicationCheck { ask, ..written.check })
         })
         .collect()

@@ -26,11 +26,11 @@ pub fn backup_directory(to: Option<&Path>) -> Result<Option<String>, Error> {
 /// Warns if both copies would be stored on the same disk, and could be lost together. That happens if the second disk is not
 /// mounted: its mount point then looks like an empty directory.
 fn warn_if_on_same_disk(to: &Path) {
-    let own = device(Path::new("/var/lib/belay"));
+    let local = device(Path::new("/var/lib/belay"));
     // A slow network share must be a separate file system. The copy step waits for it, after the local backup.
-    if own.is_some()
+    if local.is_some()
         && share::answers_at_once(to)
-        && share::access(to, |to| Ok(device(to))).is_ok_and(|found| found == own)
+        && share::access(to, |to| Ok(device(to))).is_ok_and(|found| found == local)
     {
         log::warn!(
             "{} is on the same file system as Belay's own directory on this machine; is its disk mounted?",
@@ -53,11 +53,14 @@ pub fn ensure_mounted(to: &Path) -> Result<(), Error> {
     }
 }
 
+/// Whether `to` is on a file system of its own: none of its mount points in `/etc/fstab` is unmounted, and it shares no device with
+/// `/`, `/run` or Belay's state.
 fn is_mounted(to: &Path) -> bool {
     let table = std::fs::read_to_string("/etc/fstab").unwrap_or_default();
     let is_empty_mount_point = |path: &Path| path.parent().is_some_and(|above| device(above) == device(path));
-    let is_away = mount_points(&table).any(|point| to.starts_with(&point) && is_empty_mount_point(Path::new(&point)));
-    !is_away && ["/", "/run", "/var/lib/belay"].iter().all(|own| device(Path::new(own)) != device(to))
+    let is_unmounted =
+        mount_points(&table).any(|point| to.starts_with(&point) && is_empty_mount_point(Path::new(&point)));
+    !is_unmounted && ["/", "/run", "/var/lib/belay"].iter().all(|local| device(Path::new(local)) != device(to))
 }
 
 /// Appending `.` triggers the mount of an automounted share.

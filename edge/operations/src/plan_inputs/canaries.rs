@@ -13,26 +13,26 @@ pub async fn find_canaries(context: &Context, wanted: &[String], facts: &Facts) 
     let agents: Vec<String> =
         nodes.filter(|node| !node.roles.iter().any(is_server)).map(|node| node.name.clone()).collect();
     let mut canaries = Vec::new();
-    for one in wanted.iter().map(|one| one.trim()) {
-        let mut found = if one.contains('=') {
-            nodes_with_labels(context.node(), one).await?.ok_or_else(|| {
+    for entry in wanted.iter().map(|entry| entry.trim()) {
+        let mut found = if entry.contains('=') {
+            nodes_with_labels(context.node(), entry).await?.ok_or_else(|| {
                 Error::refused(ErrorCode::PermissionDenied, "your SSH key is not permitted to read node labels")
                     .with_hint("specify the canary by name: --canary NODE")
             })?
         } else {
-            one.split(',').map(|name| name.trim().to_lowercase()).collect()
+            entry.split(',').map(|name| name.trim().to_lowercase()).collect()
         };
-        let asked = found.len();
+        let requested_count = found.len();
         found.retain(|name| agents.contains(name));
-        if found.is_empty() || !one.contains('=') && found.len() < asked {
-            let there = if agents.is_empty() {
+        if found.is_empty() || !entry.contains('=') && found.len() < requested_count {
+            let available = if agents.is_empty() {
                 "it has no agents".to_owned()
             } else {
                 format!("its agents are {}", belay_report_model::names(&agents))
             };
             return Err(Error::refused(
                 ErrorCode::InvalidInput,
-                format!("the canary `{one}` is not an agent in this upgrade; {there}"),
+                format!("the canary `{entry}` is not an agent in this upgrade; {available}"),
             )
             .with_hint("list the nodes: k3s kubectl get nodes --show-labels"));
         }

@@ -1,4 +1,7 @@
-//! Looks up release information that the tables lack, from the channel server, the nodes, and the binaries.
+//! Completes Belay's knowledge of K3s releases and of their components, such as etcd, kine and containerd.
+//!
+//! `Knowledge` has release tables, which are built into Belay or come from an installed bundle. Each `learn_` function adds
+//! what those tables lack, from the channel server, the nodes or the K3s binaries.
 
 use belay_checks::{Components, CurrentVersion, Knowledge, ReleaseGraph};
 use belay_facts::{DatastoreKind, Facts, K3sVersion};
@@ -9,7 +12,7 @@ use crate::context::Context;
 use crate::plan_inputs::advisories::{learn_cached_contents, learn_contents};
 use crate::request::Upgrade;
 
-/// Loads what an earlier plan read from the target's binary. This downloads nothing.
+/// Adds the component versions of `to`, if an earlier plan has read them from its binary. This downloads nothing.
 pub fn learn_from_cache(context: &Context, facts: &Facts, to: &K3sVersion, knowledge: &mut Knowledge) {
     let binaries = facts.nodes.iter().filter_map(|node| cached_path(&context.state.releases(), to, &node.arch));
     for components in binaries.filter_map(|binary| kept_components(&binary)) {
@@ -17,8 +20,8 @@ pub fn learn_from_cache(context: &Context, facts: &Facts, to: &K3sVersion, knowl
     }
 }
 
-/// If the target is newer than the tables and they have no upgrade path to it, looks up the newest release of each minor version
-/// in between.
+/// Adds the intermediate releases of an upgrade path, if `to` may be newer than the release tables and they have no path to it.
+/// For each minor version in between, the channel server at `channels` names the newest release.
 pub async fn learn_hops(from: &CurrentVersion, to: &K3sVersion, channels: &str, knowledge: &mut Knowledge) {
     let releases = &knowledge.releases;
     if !releases.may_be_newer(to) || ReleaseGraph::new(releases, from).route(to).is_ok() {
@@ -30,8 +33,8 @@ pub async fn learn_hops(from: &CurrentVersion, to: &K3sVersion, channels: &str, 
     }
 }
 
-/// Reads what the plan needs to know about both releases. Unpacking a binary takes seconds, so this happens only where the tables
-/// are incomplete.
+/// Adds the component versions of the target and of the running release. Unpacking the target's binary takes seconds, so this
+/// happens only if the release tables may not describe it.
 pub async fn learn_from_binaries(
     context: &Context,
     request: &Upgrade,
@@ -41,15 +44,9 @@ pub async fn learn_from_binaries(
 ) {
     let has_etcd =
         facts.nodes.iter().filter_map(|node| node.datastore.as_ref()).any(|it| it.kind == DatastoreKind::Etcd);
-    let lacks = |knowledge: &Knowledge, tag: &K3sVersion| {
-        let minors = knowledge.releases.look_up(tag).minors();
-        minors.iter().any(|(name, minor)| minor.is_none() && has_etcd && *name == "etcd")
-    };
-    if (!knowledge.releases.exists(&target.tag)
-        || knowledge.releases.may_be_newer(&target.tag)
-        || lacks(knowledge, &target.tag))
-        && let Some(components) = target.components().await
-    {
+    let is_listed = knowledge.releases.exists(&target.tag) && !knowledge.releases.may_be_newer(&target.tag);
+    let needs_unpacking = !is_listed || (has_etcd && is_etcd_version_unknown(knowledge, &target.tag));
+    if needs_unpacking && let Some(components) = target.components().await {
         log::info!("The {} binary contains {components}.\n", target.tag);
         knowledge.learn(&target.tag, components);
     }
@@ -59,13 +56,23 @@ pub async fn learn_from_binaries(
     knowledge.learn(&from, Components::running(facts, &from));
 }
 
-/// The minor versions of the components that write to disk, in the running release and in `to`. A version that is known only as a
-/// lower bound is ignored.
+fn is_etcd_version_unknown(knowledge: &Knowledge, tag: &K3sVersion) -> bool {
+    let minors = knowledge.releases.look_up(tag).minors();
+    minors.iter().any(|(name, minor)| *name == "etcd" && minor.is_none())
+}
+
+/// Returns each component that writes to disk, with its minor version in the running release and in `to`. A version that is
+/// unknown, or known only as a lower bound, is `None`.
 pub fn component_minors(facts: &Facts, to: &K3sVersion, knowledge: &Knowledge) -> Vec<Part> {
-    let from = facts.oldest_version();
-    let minors = |tag: &K3sVersion| knowledge.releases.look_up(tag).minors();
-    let new = minors(to);
-    let old = from.map_or_else(|| new.clone().map(|(name, _)| (name, None)), |from| minors(&from));
-    let part = |((name, from), (_, to)): ((&str, _), (&str, _))| Part { name: name.to_owned(), from, to };
-    old.into_iter().zip(new).map(part).collect()
+    let target_minors = knowledge.releases.look_up(to).minors();
+    let running_minors = match facts.oldest_version() {
+        Some(running) => knowledge.releases.look_up(&running).minors(),
+        None => target_minors.clone().map(|(name, _)| (name, None)),
+    };
+    // Both arrays list the same components in the same order.
+    let mut parts = Vec::new();
+    for ((name, running_minor), (_, target_minor)) in running_minors.into_iter().zip(target_minors) {
+        parts.push(Part { name: name.to_owned(), from: running_minor, to: target_minor });
+    }
+    parts
 }

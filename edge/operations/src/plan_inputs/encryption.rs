@@ -28,17 +28,17 @@ pub fn keys_of_request(context: &Context, request: &Request) -> Result<Vec<Strin
 /// Each entry of `named` is a public key, or a file with one key per line.
 fn public_keys(named: &[String]) -> Result<Vec<String>, Error> {
     let mut keys = Vec::new();
-    for one in named.iter().map(|one| one.trim()) {
-        let file = Path::new(one);
+    for entry in named.iter().map(|entry| entry.trim()) {
+        let file = Path::new(entry);
         let is_key = !file.exists()
-            && ["age1", "age-secret-key-", "ssh-"].iter().any(|start| one.to_lowercase().starts_with(start));
+            && ["age1", "age-secret-key-", "ssh-"].iter().any(|start| entry.to_lowercase().starts_with(start));
         let read = if is_key {
-            read_recipients(one).map_err(|(_, why)| format!("--encrypt-to: {why}"))
+            read_recipients(entry).map_err(|(_, why)| format!("--encrypt-to: {why}"))
         } else {
             ensure_only_owner_writes(file, "who can read the backups")?;
             let text = read_given(file, "the keys for --encrypt-to", FORM)?;
-            let read = read_recipients(&text).map_err(|(line, why)| format!("{one}: line {line}: {why}"));
-            read.and_then(|keys| if keys.is_empty() { Err(format!("{one} has no key")) } else { Ok(keys) })
+            let read = read_recipients(&text).map_err(|(line, why)| format!("{entry}: line {line}: {why}"));
+            read.and_then(|keys| if keys.is_empty() { Err(format!("{entry} has no key")) } else { Ok(keys) })
         };
         keys.extend(read.map_err(|why| Error::usage(why).with_hint(FORM))?);
     }
@@ -59,16 +59,17 @@ pub fn ensure_encrypted_to(plan: &Plan, keys: &[String]) -> Result<(), Error> {
         .with_hint(format!("create a new plan with those keys: belay plan {} --encrypt-to KEY|FILE", plan.to)))
 }
 
-/// `is_remote` says whether this machine reaches a node over SSH. It then keeps a copy of that node's backup in `own`.
-pub fn warn_of_clear_copies(plan: &Plan, own: &Path, is_remote: impl Fn(&str) -> bool) {
-    let in_clear = || plan.nodes.iter().filter(|node| node.backs_up() && node.encrypt_to.is_empty());
-    let here = in_clear().any(|node| is_remote(node.node())).then(|| own.display().to_string());
-    let places: Vec<String> = in_clear().find_map(|node| node.backup_to.clone()).into_iter().chain(here).collect();
-    if !places.is_empty() {
+/// `is_remote` says whether this machine reaches a node over SSH. It then keeps a copy of that node's backup in `local_directory`.
+pub fn warn_of_unencrypted_copies(plan: &Plan, local_directory: &Path, is_remote: impl Fn(&str) -> bool) {
+    let unencrypted = || plan.nodes.iter().filter(|node| node.backs_up() && node.encrypt_to.is_empty());
+    let local_copy = unencrypted().any(|node| is_remote(node.node())).then(|| local_directory.display().to_string());
+    let directories: Vec<String> =
+        unencrypted().find_map(|node| node.backup_to.clone()).into_iter().chain(local_copy).collect();
+    if !directories.is_empty() {
         log::warn!(
             "the backup will be copied unencrypted to {}. It contains all Secrets, the token and the CA keys; to encrypt \
              it: --encrypt-to AGE_PUBLIC_KEY",
-            places.join(" and ")
+            directories.join(" and ")
         );
     }
 }

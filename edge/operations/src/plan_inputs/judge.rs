@@ -73,7 +73,7 @@ pub fn root_hint(facts: &Facts) -> Option<String> {
 pub fn judge(
     facts: &Facts,
     to: Option<K3sVersion>,
-    policy: &AcceptedRisks,
+    accepted: &AcceptedRisks,
     knowledge: &Knowledge,
 ) -> Result<Vec<Finding>, Error> {
     let from = match &to {
@@ -85,7 +85,7 @@ pub fn judge(
         }
         _ => running_version(facts)?,
     };
-    Ok(check(facts, &VersionChange { from, to }, knowledge, policy))
+    Ok(check(facts, &VersionChange { from, to }, knowledge, accepted))
 }
 
 /// The error for a run that is blocked by findings.
@@ -141,27 +141,28 @@ pub fn describe_open_run(findings: &mut [Finding], holding: Option<&Holding>) {
 /// The commands to suggest if `to` needs more than one upgrade, or has no safe upgrade path: the first hop, and how to list all
 /// hops. `None` if one upgrade can reach `to`.
 pub fn upgrade_path_hints(facts: &Facts, to: &K3sVersion, knowledge: &Knowledge) -> Option<Vec<String>> {
-    let standing = CurrentVersion::from_facts(facts)?;
-    let graph = ReleaseGraph::new(&knowledge.releases, &standing);
+    let current = CurrentVersion::from_facts(facts)?;
+    let graph = ReleaseGraph::new(&knowledge.releases, &current);
     let (route, intro) = match graph.route(to) {
         Ok(route) if route.hops.len() > 1 => (route, "the safe upgrade path to"),
         Ok(_) => return None,
-        Err(no) => {
-            (no.nearest.filter(|route| !route.hops.is_empty())?, "the nearest release with a safe upgrade path is")
-        }
+        Err(no_route) => (
+            no_route.nearest.filter(|route| !route.hops.is_empty())?,
+            "the nearest release with a safe upgrade path is",
+        ),
     };
     let hops: Vec<String> = route.hops.iter().map(|hop| hop.tag.to_string()).collect();
     let first = hops.first()?;
-    let kind = standing.datastore.map(|kind| match kind {
+    let kind = current.datastore.map(|kind| match kind {
         DatastoreKind::Sqlite => " --datastore sqlite",
         DatastoreKind::Etcd => " --datastore etcd",
         _ => " --datastore external",
     });
     let mut hints =
         vec![format!("{intro} {}: first belay upgrade --to {first} (all hops: {})", route.to, hops.join(", "))];
-    if may_exist(&standing.tag, knowledge) {
+    if may_exist(&current.tag, knowledge) {
         let kind = kind.unwrap_or_default();
-        hints.push(format!("see why: belay versions --from {} --to {}{kind}", standing.tag, route.to));
+        hints.push(format!("see why: belay versions --from {} --to {}{kind}", current.tag, route.to));
     }
     Some(hints)
 }

@@ -23,8 +23,8 @@ pub fn make_preview(
 ) -> Result<Option<Preview>, Error> {
     let knowledge = &context.known()?.knowledge;
     let node = plan.map(NodePlan::node).or_else(|| Some(&facts.asked_node()?.name));
-    let own = node.and_then(|node| facts.of_node(node));
-    let facts = own.as_ref().unwrap_or(facts);
+    let node_facts = node.and_then(|node| facts.of_node(node));
+    let facts = node_facts.as_ref().unwrap_or(facts);
     let measured = measured_runs(context, facts);
     Ok(Preview::predict(PreviewRequest { facts, findings, knowledge, to, plan, measured: &measured }))
 }

@@ -21,13 +21,14 @@ pub async fn read_storage(
 ) -> Result<(), Error> {
     add_healthy_storage(server, cluster).await?;
     let Ok(last) = context.state.find(None) else { return Ok(()) };
-    let counts = match (last.end(), last.records_of_all()) {
+    let includes_last_run = match (last.end(), last.records_of_all()) {
         (Ok(Some(ClusterEnd::Whole(EndState::Committed))), Ok(records)) => {
             records.last().is_some_and(|it| Clock::of_this_machine().wall().duration_since(it.record.at) < RECOVERY)
         }
-        _ => context.is_in_pass,
+        _ => context.is_reconciling,
     };
-    let before = last.facts("facts.json").and_then(|facts| facts.cluster).filter(|it| counts && it.id == cluster.id);
+    let before =
+        last.facts("facts.json").and_then(|facts| facts.cluster).filter(|it| includes_last_run && it.id == cluster.id);
     for (kind, names) in before.into_iter().flat_map(|before| before.healthy_storage) {
         let known = cluster.healthy_storage.entry(kind).or_default();
         known.extend(names);
@@ -39,11 +40,11 @@ pub async fn read_storage(
 
 /// A plan file may predate the storage, or come from a Belay version without storage checks.
 pub fn warn_of_unplanned_storage(plan: &Plan, facts: &Facts) {
-    let is_there =
+    let is_in_cluster =
         |kind: &&StorageKind| facts.cluster.as_ref().is_some_and(|it| it.healthy_storage.contains_key(&kind.name));
     let is_planned =
         |kind: &StorageKind| plan.nodes.iter().all(|node| node.host.storage.iter().any(|it| it.name == kind.name));
-    for kind in StorageKind::all().iter().filter(is_there).filter(|kind| !is_planned(kind)) {
+    for kind in StorageKind::all().iter().filter(is_in_cluster).filter(|kind| !is_planned(kind)) {
         log::warn!("this plan does not wait for {} between nodes; a new plan would", kind.what);
     }
 }
@@ -54,7 +55,7 @@ mod tests {
     use crate::story::{Story, committed, facts};
 
     /// What a new run waits for, if a volume was healthy before this one and is not now.
-    async fn awaited_after(story: &Story, age: SignedDuration, is_in_pass: bool) -> Vec<Vec<String>> {
+    async fn awaited_after(story: &Story, age: SignedDuration, is_reconciling: bool) -> Vec<Vec<String>> {
         let temp = tempfile::tempdir().unwrap();
         let (context, mut before) = (Context::silent(temp.path()), facts("v1.35.4+k3s1", 3));
         let mut now = before.cluster.clone().unwrap();
@@ -65,7 +66,7 @@ mod tests {
                 .append(&belay_engine::Record { at: Clock::of_this_machine().wall() - age, ..record.clone() })
                 .unwrap();
         }
-        read_storage(&if is_in_pass { context.for_pass() } else { context }, None, &mut now).await.unwrap();
+        read_storage(&if is_reconciling { context.for_pass() } else { context }, None, &mut now).await.unwrap();
         now.healthy_storage.into_values().collect()
     }
 

@@ -50,21 +50,26 @@ pub async fn prepare(
     }
     warn_of_unplanned_storage(&plan, &facts);
     let first = plan.nodes.first().ok_or_else(|| Error::refused(ErrorCode::InvalidInput, "the plan has no node"))?;
-    let policy = AcceptedRisks { accepted: first.accepted.clone(), today: today() };
-    let (judged, knowledge) = (without_left_out(&facts, &options), &mut context.known()?.knowledge.clone());
+    let accepted_risks = AcceptedRisks { accepted: first.accepted.clone(), today: today() };
+    let participants = without_left_out(&facts, &options);
+    let knowledge = &mut context.known()?.knowledge.clone();
     learn_cached_contents(context, &facts, Some(&plan.to), knowledge);
-    let advisories = count_advisories(&judged, Some(&plan.to), knowledge);
+    let advisories = count_advisories(&participants, Some(&plan.to), knowledge);
     let judge_or_refuse = |facts: &Facts, knows_charts: bool| {
-        let mut findings = judge(&without_left_out(facts, &options), Some(plan.to.clone()), &policy, knowledge)?;
+        let mut findings =
+            judge(&without_left_out(facts, &options), Some(plan.to.clone()), &accepted_risks, knowledge)?;
         findings.retain(|finding| knows_charts || finding.rule != DROPS_ACCESS_LIMIT);
         for planned in &plan.nodes {
             planned.ensure_still_valid(&facts.of_node(planned.node()).ok_or(PlanError::Facts)?, &findings)?;
         }
         Ok::<_, Error>(findings)
     };
+    // The release is not downloaded yet, so the rule about dropped chart values must wait for the second evaluation.
     let mut findings = judge_or_refuse(&facts, false)?;
     let trust = read_trust(trust_sources, &[])?;
-    if let Some(witness) = trust.witness.as_ref().filter(|_| trust.key.is_none()) {
+    if trust.key.is_none()
+        && let Some(witness) = &trust.witness
+    {
         for (artifact, answer) in ask_witness_again(&plan, witness).await {
             match answer {
                 Err(error) if Trust::was_overruled(&artifact.trust) => {

@@ -22,7 +22,9 @@ pub async fn prepare(
     let backup_to = backup_directory(backup_to)?;
     let facts = gather_facts(context.node()).await?.ensure_up()?.facts;
     running_version(&facts)?;
-    facts.nodes.iter().filter(|_| reason == Some(BackupReason::Regular)).try_for_each(ensure_room)?;
+    if reason == Some(BackupReason::Regular) {
+        facts.nodes.iter().try_for_each(ensure_room)?;
+    }
     let plan =
         backup_plan(&facts, BackupRequest { ssh: context.node().cloned(), backup_to, boots, reason, date: today() })?;
     Ok(Prepared::new(Plan::of_one(plan), facts))

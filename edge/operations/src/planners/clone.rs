@@ -101,7 +101,7 @@ async fn hops_of(
         let path = find_upgrade_path(context, channels, &[], source.facts(), to.clone()).await?;
         return Ok([vec![path.first], path.later].concat());
     };
-    let standing =
+    let current =
         CurrentVersion { tag: backup.node.version.clone(), datastore: Some(backup.node.datastore), etcd: None };
-    Ok(route(&standing, to, channels, &mut context.known()?.knowledge.clone()).await)
+    Ok(route(&current, to, channels, &mut context.known()?.knowledge.clone()).await)
 }

@@ -1,4 +1,7 @@
 //! Plans the rollback of a run that has committed, as a new run (ADR 0008).
+//!
+//! The rollback either keeps the current data and replaces only the binaries, or also restores the rollback copy of the
+//! datastore. The latter discards later writes, so the user must confirm it.
 
 use belay_engine::{EndState, RunState};
 use belay_facts::{CopyKind, Destination, ErrorCode, Facts};
@@ -30,44 +33,48 @@ pub async fn prepare_committed(
     context: &Context,
     dir: &RunDir,
     committed_at: jiff::Timestamp,
-    asked: &RollbackOptions,
+    request: &RollbackOptions,
     mode: Mode,
 ) -> Result<Prepared, Error> {
     let (plan, states) = (dir.plan()?, dir.states()?);
     let is_committed = |plan: &&NodePlan| states.get(plan.node()).and_then(RunState::end) == Some(EndState::Committed);
     let nodes = plan.nodes.iter().filter(is_committed).collect();
     let run = Committed { plan: &plan, nodes, facts: dir.facts("facts.json"), server: context.server_of(&plan) };
-    let mut back = read_cluster(run.server.as_ref(), asked, None).await?;
-    back.fill_unread_from(run.facts.clone());
+    let mut planner = read_cluster(run.server.as_ref(), request, None).await?;
+    planner.fill_unread_from(run.facts.clone());
 
-    let only_server = run.nodes.iter().find(|node| node.way_back.class.keeps_copy());
-    if only_server.is_none() && asked.data == RollbackData::Restore {
+    let server_with_copy = run.nodes.iter().find(|node| node.way_back.class.keeps_copy());
+    if server_with_copy.is_none() && request.data == RollbackData::Restore {
         return Err(Error::usage(format!(
             "run {} has no rollback copy of the datastore, so its rollback keeps the data",
             plan.id
         ))
         .with_hint(format!("to restore the datastore from its backup: belay restore {}", plan.id)));
     }
-    let changed_server = only_server.filter(|_| back.takes_data_back(&run.nodes));
-    let obstacle = changed_server.and_then(|server| back.ensure_data_can_stay(server, run.facts.as_ref()).err());
-    let chart_risk = run.nodes.iter().find(|node| node.has_api()).and_then(|server| back.chart_risk(server));
-    let can_keep_data = changed_server.is_some() && obstacle.is_none() && chart_risk.is_none();
-    let keeps_data = match asked.data {
+    // That server, if rolling it back would replace its data.
+    let server_to_restore =
+        if server_with_copy.is_some() && planner.takes_data_back(&run.nodes) { server_with_copy } else { None };
+    let obstacle = server_to_restore.and_then(|server| planner.ensure_data_can_stay(server, run.facts.as_ref()).err());
+    let chart_risk = run.nodes.iter().find(|node| node.has_api()).and_then(|server| planner.chart_risk(server));
+    let can_keep_data = server_to_restore.is_some() && obstacle.is_none() && chart_risk.is_none();
+    let keeps_data = match request.data {
         RollbackData::Keep => obstacle.map_or(Ok(true), Err)?,
-        RollbackData::Offer if changed_server.is_some() => can_keep_data,
-        _ => changed_server.is_none() && !plan.is_single_server(),
+        RollbackData::Offer if server_to_restore.is_some() => can_keep_data,
+        _ => server_to_restore.is_none() && !plan.is_single_server(),
     };
     if keeps_data || !plan.is_single_server() {
-        add_agents_and_members(context, &mut back, &run, asked, keeps_data).await?;
+        add_agents_and_members(context, &mut planner, &run, request, keeps_data).await?;
     }
     if keeps_data {
-        back.warnings.extend(chart_risk.filter(|_| changed_server.is_some() || only_server.is_none()));
-        add_binaries(&mut back, changed_server.map(|server| server.node()).as_slice(), &plan.id).await?;
-        return plan_binaries(back, run);
+        if server_to_restore.is_some() || server_with_copy.is_none() {
+            planner.warnings.extend(chart_risk);
+        }
+        add_binaries(&mut planner, server_to_restore.map(|server| server.node()).as_slice(), &plan.id).await?;
+        return plan_binaries(planner, run);
     }
     let earlier = read_earlier(context, &mut open_link(run.server.as_ref()).await?, CopyKind::Kept, &plan.id).await?;
-    let rollback = back.plan_server(&earlier)?.with_add_ons_from_before(&plan, back.date);
-    ensure_loss_is_confirmed(context, &back, (&earlier.copy, committed_at), asked, mode).await.map_err(
+    let rollback = planner.plan_server(&earlier)?.with_add_ons_from_before(&plan, planner.date);
+    ensure_loss_is_confirmed(context, &planner, (&earlier.copy, committed_at), request, mode).await.map_err(
         |mut error| {
             if can_keep_data {
                 let keep = format!(
@@ -80,37 +87,37 @@ pub async fn prepare_committed(
             error
         },
     )?;
-    Ok(Prepared::new(rollback, back.facts))
+    Ok(Prepared::new(rollback, planner.facts))
 }
 
-fn plan_binaries(mut back: GoingBack, run: Committed<'_>) -> Result<Prepared, Error> {
+fn plan_binaries(mut planner: GoingBack, run: Committed<'_>) -> Result<Prepared, Error> {
     let id = &run.plan.id;
-    if back.binaries.is_empty() {
+    if planner.binaries.is_empty() {
         return Err(Error::refused(
             ErrorCode::NotFound,
             format!("no node has a version from run {id} that can be rolled back"),
         )
         .with_hint(format!("see what the run did: belay report {id}")));
     }
-    back.warnings.iter().for_each(|warning| log::warn!("{warning}"));
-    let plan = back.plan_binaries(run.facts)?.with_add_ons_from_before(run.plan, back.date);
-    Ok(Prepared::new(plan.with_chart_guard(&back.facts, back.date), back.facts))
+    planner.warnings.iter().for_each(|warning| log::warn!("{warning}"));
+    let plan = planner.plan_binaries(run.facts)?.with_add_ons_from_before(run.plan, planner.date);
+    Ok(Prepared::new(plan.with_chart_guard(&planner.facts, planner.date), planner.facts))
 }
 
 /// Logs in to the nodes that have no rollback copy, and finds their earlier binaries.
 async fn add_agents_and_members(
     context: &Context,
-    back: &mut GoingBack,
+    planner: &mut GoingBack,
     run: &Committed<'_>,
-    asked: &RollbackOptions,
+    request: &RollbackOptions,
     keeps_data: bool,
 ) -> Result<(), Error> {
-    let options = NodeOptions::with_enrolment(context, &asked.nodes)?;
-    let nodes = nodes_to_roll_back(&run.nodes, run.facts.as_ref(), &back.facts, &options.left_out())?;
-    let Some(cluster) = back.facts.cluster.as_ref().map(|cluster| cluster.nodes.clone()) else {
+    let options = NodeOptions::with_enrolment(context, &request.nodes)?;
+    let nodes = nodes_to_roll_back(&run.nodes, run.facts.as_ref(), &planner.facts, &options.left_out())?;
+    let Some(cluster) = planner.facts.cluster.as_ref().map(|cluster| cluster.nodes.clone()) else {
         if !run.plan.is_single_server() {
             let next = format!("Roll back the agents afterwards: belay rollback {}", run.plan.id);
-            back.warnings.push(format!("the API is not responding, so only the server is rolled back. {next}"));
+            planner.warnings.push(format!("the API is not responding, so only the server is rolled back. {next}"));
         }
         return Ok(());
     };
@@ -118,14 +125,16 @@ async fn add_agents_and_members(
     // A newer patch on an agent is harmless, so a plain rollback needs no login there.
     let changes_minor = run.nodes.iter().any(|node| node.from.minor != node.to.minor);
     let includes_joined =
-        keeps_data && (changes_minor || matches!(asked.data, RollbackData::Keep | RollbackData::Offer));
-    let joined = if includes_joined { joined_agents(run.plan, &back.facts, &options.left_out()) } else { Vec::new() };
+        keeps_data && (changes_minor || matches!(request.data, RollbackData::Keep | RollbackData::Offer));
+    let joined =
+        if includes_joined { joined_agents(run.plan, &planner.facts, &options.left_out()) } else { Vec::new() };
     let joined: Vec<String> = joined.into_iter().map(|node| node.name.clone()).collect();
-    let known = back.facts.asked_node().map(|node| node.name.clone()).unwrap_or_default();
+    let queried_server = planner.facts.asked_node().map(|node| node.name.clone()).unwrap_or_default();
     let wanted: Vec<&str> =
-        nodes.iter().copied().chain(joined.iter().map(String::as_str)).chain([known.as_str()]).collect();
-    back.ssh =
-        add_other_nodes(&options.for_nodes(&wanted, run.plan, &cluster), &mut back.facts, run.server.as_ref()).await?;
-    add_binaries(back, &nodes, &run.plan.id).await?;
-    add_binaries_of_joined(context, back, &joined, run.plan).await
+        nodes.iter().copied().chain(joined.iter().map(String::as_str)).chain([queried_server.as_str()]).collect();
+    planner.ssh =
+        add_other_nodes(&options.for_nodes(&wanted, run.plan, &cluster), &mut planner.facts, run.server.as_ref())
+            .await?;
+    add_binaries(planner, &nodes, &run.plan.id).await?;
+    add_binaries_of_joined(context, planner, &joined, run.plan).await
 }

@@ -17,14 +17,14 @@ const FETCH_TIME: Span = Span::seconds(600);
 /// The binary comes from the backup of a server, so this needs no mirror. Each agent verifies its digest.
 pub async fn add_binaries_of_joined(
     context: &Context,
-    back: &mut GoingBack,
+    planner: &mut GoingBack,
     agents: &[String],
     run: &Plan,
 ) -> Result<(), Error> {
     let mut by_arch: BTreeMap<String, Restorable> = BTreeMap::new();
     for agent in agents {
         let exclude = format!("install the earlier version there manually, or exclude it: --without {agent}");
-        let facts = back.facts.nodes.iter().find(|node| node.name == *agent);
+        let facts = planner.facts.nodes.iter().find(|node| node.name == *agent);
         if facts.is_some_and(|node| node.helper.needs_approval) {
             let why = format!("{agent} joined after run {}, and accepts only approved binaries", run.id);
             return Err(Error::refused(ErrorCode::ApprovalRequired, why).with_hint(exclude));
@@ -37,23 +37,23 @@ pub async fn add_binaries_of_joined(
         };
         let binary = match by_arch.get(arch) {
             Some(binary) => binary.clone(),
-            None => {
-                fetch_binary(context, back, (server, arch), &run.id).await.map_err(|error| error.with_hint(exclude))?
-            }
+            None => fetch_binary(context, planner, (server, arch), &run.id)
+                .await
+                .map_err(|error| error.with_hint(exclude))?,
         };
         by_arch.insert(arch.to_owned(), binary.clone());
-        back.binaries.insert(agent.clone(), Restorable { binary: String::new(), ..binary });
+        planner.binaries.insert(agent.clone(), Restorable { binary: String::new(), ..binary });
     }
     Ok(())
 }
 
 async fn fetch_binary(
     context: &Context,
-    back: &GoingBack,
+    planner: &GoingBack,
     (server, arch): (&NodePlan, &str),
     run: &str,
 ) -> Result<Restorable, Error> {
-    let mut link = open_link(back.ssh.get(server.node())).await?;
+    let mut link = open_link(planner.ssh.get(server.node())).await?;
     let backup = link.restorables().await?.into_iter().find(|it| it.what == CopyKind::Backup && it.run == run);
     let missing =
         || Error::refused(ErrorCode::NotFound, format!("{} no longer has the backup of run {run}", server.node()));

@@ -23,18 +23,19 @@ const MAX_SHOWN: usize = 20;
 /// the command that continues.
 pub async fn ensure_loss_is_confirmed(
     context: &Context,
-    back: &GoingBack,
+    planner: &GoingBack,
     (copy, since): (&Restorable, Timestamp),
-    asked: &RollbackOptions,
+    options: &RollbackOptions,
     mode: Mode,
 ) -> Result<(), Error> {
-    back.warnings.iter().for_each(|warning| log::warn!("{warning}"));
+    planner.warnings.iter().for_each(|warning| log::warn!("{warning}"));
     // Compare whole seconds, since the user enters the time as Belay printed it.
-    let typed = asked.discard_writes_since.map(Timestamp::as_second);
-    let needs_confirmation = typed != Some(since.as_second()) && mode != Mode::DryRun && back.loses_writes(copy);
-    let server = back.facts.asked_node().and_then(|node| back.ssh.get(&node.name));
+    let confirmed_second = options.discard_writes_since.map(Timestamp::as_second);
+    let needs_confirmation =
+        confirmed_second != Some(since.as_second()) && mode != Mode::DryRun && planner.loses_writes(copy);
+    let server = planner.facts.asked_node().and_then(|node| planner.ssh.get(&node.name));
     let lost = read_difference(server, copy, if needs_confirmation { COMPARE } else { COMPARE_AGAIN }).await;
-    let volumes = read_volume_effects(context, back, &asked.nodes, &lost.volumes).await;
+    let volumes = read_volume_effects(context, planner, &options.nodes, &lost.volumes).await;
     let since = Timestamp::from_second(since.as_second()).unwrap_or(since);
     let loss = LostWrites { earlier: copy.clone(), since, lost, volumes };
     warn_of_effects(&loss);
@@ -45,14 +46,15 @@ pub async fn ensure_loss_is_confirmed(
         CopyKind::Kept => ("rollback", "commit", format!("from before run {}", copy.run)),
         CopyKind::Backup => ("restore", "backup", format!("from the backup of {since}")),
     };
-    let wrong_time =
-        typed.map(|_| format!(" The time that you specified is not the time of the {moment}.")).unwrap_or_default();
+    let wrong_time = confirmed_second
+        .map(|_| format!(" The time that you specified is not the time of the {moment}."))
+        .unwrap_or_default();
     let what = match &loss.lost.unread {
         Some(unread) => format!("all later writes are discarded, and they could not be listed: {unread}"),
         None => restore_effects(&loss.objects(), loss.lost.unlisted, loss.lost.present_lost),
     };
     let node = server.filter(|_| copy.what == CopyKind::Backup).map(|ssh| format!(" --node {ssh}")).unwrap_or_default();
-    let without = asked.nodes.without.iter().fold(String::new(), |all, node| all + " --without " + node);
+    let without = options.nodes.without.iter().fold(String::new(), |all, node| all + " --without " + node);
     let command = format!("belay {verb} {} --discard-writes-since {since}{node}{without}", copy.run);
     let effect = format!("If you confirm, Belay restores {} and the datastore {state}. Then {what}.", copy.version);
     Err(Error::refused(

@@ -26,11 +26,11 @@ pub async fn find_backup(context: &Context, run: Option<&str>, from: Option<&Cop
     };
     let copy = find_copy(context, copies, run)?;
     log::info!("Copying the backup of run {} to the node, from {}", copy.run, copy.path.display());
-    let mut last = 0;
+    let mut last_percent = 0;
     let show_progress = |done: u64, total: u64| {
         let percent = done.saturating_mul(100) / total.max(1);
-        if percent >= last + 20 || done == total {
-            last = percent;
+        if percent >= last_percent + 20 || done == total {
+            last_percent = percent;
             log::info!("  {} of {}", size(done), size(total));
         }
     };
@@ -45,32 +45,33 @@ pub async fn prepare(
     context: &Context,
     run: &str,
     backup_to: Option<&Path>,
-    asked: &RollbackOptions,
+    options: &RollbackOptions,
     mode: Mode,
 ) -> Result<Prepared, Error> {
     let backup_to = backup_to.filter(|to| {
         let warn = |error: &_| log::warn!("{error}, so the backup of the current state stays on the node");
         belay_system::share::ensure_answers(to).inspect_err(warn).is_ok()
     });
-    let mut back = read_cluster(context.node(), asked, backup_directory(backup_to)?).await?;
-    if let Some(node) = back.facts.asked_node().filter(|node| node.has_only_control_plane()) {
-        return Err(Refusal::no_data(&back.facts, node).into());
+    let mut planner = read_cluster(context.node(), options, backup_directory(backup_to)?).await?;
+    if let Some(node) = planner.facts.asked_node().filter(|node| node.has_only_control_plane()) {
+        return Err(Refusal::no_data(&planner.facts, node).into());
     }
     let mut link = open_link(context.node()).await?;
     let earlier = read_earlier(context, &mut link, CopyKind::Backup, run).await?;
-    back.ensure_database_takes(&earlier)?;
-    let plan = if back.has_several_servers(&earlier) {
-        plan_servers(&mut back, &earlier, NodeOptions::with_enrolment(context, &asked.nodes)?, context.node()).await?
+    planner.ensure_database_takes(&earlier)?;
+    let plan = if planner.has_several_servers(&earlier) {
+        plan_servers(&mut planner, &earlier, NodeOptions::with_enrolment(context, &options.nodes)?, context.node())
+            .await?
     } else {
-        back.plan_server(&earlier)?
+        planner.plan_server(&earlier)?
     };
-    ensure_loss_is_confirmed(context, &back, (&earlier.copy, earlier.copy.taken_at()), asked, mode).await?;
-    Ok(Prepared::new(plan, back.facts))
+    ensure_loss_is_confirmed(context, &planner, (&earlier.copy, earlier.copy.taken_at()), options, mode).await?;
+    Ok(Prepared::new(plan, planner.facts))
 }
 
 pub async fn read_cluster(
     server: Option<&Destination>,
-    asked: &RollbackOptions,
+    options: &RollbackOptions,
     backup_to: Option<String>,
 ) -> Result<GoingBack, Error> {
     let mut facts = gather_facts(server).await?.facts;
@@ -81,7 +82,7 @@ pub async fn read_cluster(
     }
     let ssh = facts.asked_node().zip(server).map(|(node, to)| (node.name.clone(), to.clone())).into_iter().collect();
     let (binaries, warnings) = Default::default();
-    Ok(GoingBack { facts, ssh, binaries, backup_to, soak: asked.soak, date: today(), warnings })
+    Ok(GoingBack { facts, ssh, binaries, backup_to, soak: options.soak, date: today(), warnings })
 }
 
 pub async fn read_earlier(

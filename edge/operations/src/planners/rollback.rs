@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::logins::link::open_link;
 use crate::prepared::{Begin, Prepared};
 use crate::request::{Mode, RollbackData, RollbackOptions};
-use crate::runs::closing::owed_tasks;
+use crate::runs::closing::pending_tasks;
 use crate::runs::run::find_run;
 use crate::runs::since::commit_time;
 
@@ -22,7 +22,7 @@ use crate::runs::since::commit_time;
 pub fn last_to_roll_back(context: &Context) -> Option<String> {
     let last = context.state.find(None).ok()?;
     let (cluster, runs) = (last.first_node_plan().ok()?.cluster, context.state.runs().ok()?);
-    let is_passed_over = |run: &RunDir| {
+    let is_skipped = |run: &RunDir| {
         let has_ended = run
             .states()
             .is_ok_and(|states| states.values().all(|it| it.end().is_some_and(|end| end != EndState::NeedsHuman)));
@@ -34,7 +34,7 @@ pub fn last_to_roll_back(context: &Context) -> Option<String> {
     };
     let mut of_cluster =
         runs.iter().rev().filter(|run| run.first_node_plan().is_ok_and(|plan| plan.cluster.id == cluster.id));
-    let run = of_cluster.find(|run| !is_passed_over(run))?.id();
+    let run = of_cluster.find(|run| !is_skipped(run))?.id();
     if run != last.id() {
         log::info!("Selected run {run}, because later runs did not change K3s.");
     }
@@ -44,22 +44,22 @@ pub fn last_to_roll_back(context: &Context) -> Option<String> {
 pub async fn prepare(
     context: &Context,
     run: Option<&str>,
-    asked: &RollbackOptions,
+    options: &RollbackOptions,
     mode: Mode,
 ) -> Result<Prepared, Error> {
     let (dir, _, node) = find_run(context, run)?;
     let id = dir.id();
     if let Some(at) = commit_time(&dir)? {
-        return prepare_committed(context, &dir, at, asked, mode).await;
+        return prepare_committed(context, &dir, at, options, mode).await;
     }
-    if asked.discard_writes_since.is_some() {
+    if options.discard_writes_since.is_some() {
         return Err(Error::usage(format!(
             "run {id} was not committed, so --discard-writes-since is not needed. If its plan restores the \
              datastore, a copy of the discarded writes is kept on the node, and the report lists them"
         ))
         .with_hint(format!("run: belay rollback {id}")));
     }
-    ensure_mode_fits(&dir.plan()?, asked.data)?;
+    ensure_mode_fits(&dir.plan()?, options.data)?;
     let mut prepared = prepare_open_run(context, Some(&id), true);
     if let (Err(error), Ok(Some(_))) = (&mut prepared, dir.end())
         && let Ok(mut link) = open_link(node.as_ref()).await
@@ -69,12 +69,13 @@ pub async fn prepare(
     prepared
 }
 
-/// `back` requests a rollback of the run.
+/// Prepares to continue an unfinished run, or to perform the pending closing tasks of one that has ended. With `back`, prepares
+/// to roll the run back instead.
 pub fn prepare_open_run(context: &Context, run: Option<&str>, back: bool) -> Result<Prepared, Error> {
     let (dir, ..) = find_run(context, run)?;
-    let owed = if back { Vec::new() } else { owed_tasks(context, &dir, true)? };
-    if !owed.is_empty() {
-        return Ok(Prepared::of(dir.plan()?, Begin::Close(owed)));
+    let pending = if back { Vec::new() } else { pending_tasks(context, &dir, true)? };
+    if !pending.is_empty() {
+        return Ok(Prepared::of(dir.plan()?, Begin::Close(pending)));
     }
     // If the journal cannot be read, the runner reports the damage.
     if let Some(end) =

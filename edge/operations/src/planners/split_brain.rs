@@ -39,17 +39,17 @@ enum Port {
     Unreachable,
 }
 
-/// The servers that keep their data. `now` are the nodes that the API lists, and `then` those in the backup.
-pub fn remaining_servers(members: &Members, now: &[KubeNode], then: &[KubeNode]) -> Vec<KubeNode> {
+/// The servers that keep their data. `current` are the nodes that the API lists, and `in_backup` those in the backup.
+pub fn remaining_servers(members: &Members, current: &[KubeNode], in_backup: &[KubeNode]) -> Vec<KubeNode> {
     let server = |name: &String| {
         let named = |nodes: &[KubeNode]| nodes.iter().find(|node| node.name == *name).cloned();
-        let (now, then) = (named(now), named(then));
-        let address = now.as_ref().and_then(|node| node.address.clone()).or(members.addresses.get(name).cloned());
+        let (current, in_backup) = (named(current), named(in_backup));
+        let address = current.as_ref().and_then(|node| node.address.clone()).or(members.addresses.get(name).cloned());
         KubeNode {
             name: name.clone(),
             roles: vec!["etcd".to_owned()],
-            address: address.or_else(|| then?.address),
-            ready: now.is_some_and(|node| node.ready),
+            address: address.or_else(|| in_backup?.address),
+            ready: current.is_some_and(|node| node.ready),
             ..KubeNode::default()
         }
     };
@@ -68,18 +68,18 @@ pub async fn ensure_no_split_brain(
     if members.ensure_no_split(&members.stay).is_ok() {
         return Ok(());
     }
-    let mut asking = JoinSet::new();
+    let mut probes = JoinSet::new();
     for node in remaining.iter().cloned() {
         // With a broken database, a lost server stays Ready forever. The database itself later shows which servers are connected.
         let is_ready = node.ready && !(members.share_database && options.is_left_out(&node.name));
         let (options, facts, server) = (options.clone(), facts.clone(), server.cloned());
-        asking.spawn(async move {
+        probes.spawn(async move {
             let state =
                 if is_ready { ServerState::Running } else { read_state(&node, &options, facts, server.as_ref()).await };
             (node.name, state)
         });
     }
-    let mut states = asking.join_all().await;
+    let mut states = probes.join_all().await;
     states.sort_by(|(one, _), (other, _)| one.cmp(other));
     let named = |wanted: fn(&ServerState) -> bool| -> Vec<String> {
         states.iter().filter(|(_, state)| wanted(state)).map(|(name, _)| name.clone()).collect()

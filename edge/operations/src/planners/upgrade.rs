@@ -19,20 +19,20 @@ use crate::prepared::Prepared;
 use crate::request::Upgrade;
 
 /// Refuses wrong options before it gathers facts, and blockers before it downloads anything.
-pub async fn prepare(context: &Context, asked: &Upgrade) -> Result<Prepared, Error> {
-    let resolved = resolve_upgrade(context, asked).await?;
-    let gathered = gather_upgrade(context, asked, resolved).await?;
-    let checked = preflight_upgrade(context, asked, gathered).await?;
-    let downloaded = download_upgrade(context, asked, checked).await?;
-    plan_upgrade(context, asked, downloaded).await
+pub async fn prepare(context: &Context, request: &Upgrade) -> Result<Prepared, Error> {
+    let resolved = resolve_upgrade(context, request).await?;
+    let gathered = gather_upgrade(context, request, resolved).await?;
+    let checked = preflight_upgrade(context, request, gathered).await?;
+    let downloaded = download_upgrade(context, request, checked).await?;
+    plan_upgrade(context, request, downloaded).await
 }
 
-async fn plan_upgrade(context: &Context, asked: &Upgrade, mut upgrade: DownloadedUpgrade) -> Result<Prepared, Error> {
+async fn plan_upgrade(context: &Context, request: &Upgrade, mut upgrade: DownloadedUpgrade) -> Result<Prepared, Error> {
     // The planner may refuse too, and must do so before the datastore is copied.
-    let mut plan = make_plan(asked, &upgrade)?;
+    let mut plan = make_plan(request, &upgrade)?;
     if upgrade.add_remaining_objects(context).await? {
         // Plan again, because a plan includes the digest of its facts.
-        plan = make_plan(asked, &upgrade)?;
+        plan = make_plan(request, &upgrade)?;
     }
     let facts = upgrade.cluster.facts();
     if let Some(risk) = plan.unguarded_chart_risk(facts) {
@@ -44,22 +44,22 @@ async fn plan_upgrade(context: &Context, asked: &Upgrade, mut upgrade: Downloade
         software: InstalledSoftware::of(facts, &upgrade.knowledge),
         findings: findings_of_all_hops(&upgrade),
         later: upgrade.path.later,
-        follow_ups: asked.follow_ups.clone(),
+        follow_ups: request.follow_ups.clone(),
         ..Prepared::new(plan, upgrade.cluster.into_facts())
     })
 }
 
-fn make_plan(asked: &Upgrade, upgrade: &DownloadedUpgrade) -> Result<Plan, Error> {
+fn make_plan(request: &Upgrade, upgrade: &DownloadedUpgrade) -> Result<Plan, Error> {
     let facts = upgrade.cluster.facts();
-    let plan = plan_cluster(facts, &upgrade.findings, &cluster_request(asked, upgrade))?
+    let plan = plan_cluster(facts, &upgrade.findings, &cluster_request(request, upgrade))?
         .with_host_work(facts, upgrade.drain.as_ref(), today())?
         .with_chart_guard(facts, today())
         .with_canary_volume(facts, today())
-        .with_restarts(facts, &asked.restart, today())?;
+        .with_restarts(facts, &request.restart, today())?;
     Ok(plan)
 }
 
-fn cluster_request(asked: &Upgrade, upgrade: &DownloadedUpgrade) -> ClusterRequest {
+fn cluster_request(request: &Upgrade, upgrade: &DownloadedUpgrade) -> ClusterRequest {
     let DownloadedUpgrade { options, path, cluster, releases, knowledge, .. } = upgrade;
     let accepted = options.accepted.accepted.clone();
     let mut each = PlanRequest {
@@ -69,20 +69,20 @@ fn cluster_request(asked: &Upgrade, upgrade: &DownloadedUpgrade) -> ClusterReque
         to: path.first.clone(),
         artifacts: releases.iter().map(artifact).collect(),
         add_ons: add_ons_of_nodes(cluster.facts(), releases),
-        soak: asked.soak,
+        soak: request.soak,
         accepted,
         backup_to: options.backup_to.clone(),
         own_checks: options.own_checks.clone(),
         ssh: None,
         date: today(),
     };
-    each.class = asked.way_back.unwrap_or_else(|| default_class(cluster.facts(), &each));
+    each.class = request.way_back.unwrap_or_else(|| default_class(cluster.facts(), &each));
     let agents = cluster.participants().nodes.iter().filter(|node| node.role == NodeRole::Agent).count();
     ClusterRequest {
         each,
         ssh: cluster.ssh.clone(),
         canaries: upgrade.canaries.clone(),
-        at_once: asked.at_once.of(agents),
+        at_once: request.at_once.of(agents),
         without: options.nodes.left_out(),
     }
 }

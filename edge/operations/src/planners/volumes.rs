@@ -16,7 +16,7 @@ use crate::request::Nodes;
 /// If a node does not answer, its volumes are reported as unknown. That blocks nothing.
 pub async fn read_volume_effects(
     context: &Context,
-    back: &GoingBack,
+    planner: &GoingBack,
     nodes: &Nodes,
     volumes: &LocalVolumes,
 ) -> Vec<VolumeEffect> {
@@ -25,7 +25,7 @@ pub async fn read_volume_effects(
     let mut returning = Vec::new();
     for (node, directories) in by_node {
         let read = async {
-            let mut link = open_link(login_of(context, back, nodes, node).await?.as_ref()).await?;
+            let mut link = open_link(login_of(context, planner, nodes, node).await?.as_ref()).await?;
             Ok::<_, Error>(link.directories(directories.iter().map(|it| it.path.clone()).collect()).await?)
         };
         let unknown = |error: Error| vec![DirectoryState::Unknown(error.message); directories.len()];
@@ -37,21 +37,21 @@ pub async fn read_volume_effects(
 
 async fn login_of(
     context: &Context,
-    back: &GoingBack,
+    planner: &GoingBack,
     nodes: &Nodes,
     name: Option<&str>,
 ) -> Result<Option<Destination>, Error> {
-    let server = back.facts.asked_node().map_or("", |node| node.name.as_str());
-    let all = back.facts.cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
+    let server = planner.facts.asked_node().map_or("", |node| node.name.as_str());
+    let all = planner.facts.cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
     let name = name
         .or((all.len() < 2).then_some(server))
         .ok_or_else(|| Error::refused(ErrorCode::PreconditionFailed, "it is not tied to one node"))?;
-    if name == server || back.ssh.contains_key(name) {
-        return Ok(back.ssh.get(name).cloned());
+    if name == server || planner.ssh.contains_key(name) {
+        return Ok(planner.ssh.get(name).cloned());
     }
     let options = NodeOptions::with_enrolment(context, nodes)?;
     let node = all.iter().find(|node| node.name == name && !options.is_left_out(name));
     let node = node
         .ok_or_else(|| Error::refused(ErrorCode::PreconditionFailed, "that node is excluded, or not in the cluster"))?;
-    destination(&options, node, Known { name: server, to: back.ssh.get(server) }).await
+    destination(&options, node, Known { name: server, to: planner.ssh.get(server) }).await
 }

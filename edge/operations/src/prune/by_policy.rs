@@ -32,10 +32,15 @@ struct NodeRun {
 
 /// Returns the number of removed items. A node that does not answer is cleaned up next time.
 pub async fn clean_up(context: &Context, keep: Retention) -> Result<usize, Error> {
-    let (mut here, runs) = (cached_files(context)?, own_runs(context)?);
+    let mut local_items = cached_files(context)?;
+    let runs = own_runs(context)?;
     let last = runs.iter().rfind(|run| run.has_changed_k3s()).map(|run| &run.plan.to);
-    here = here.into_iter().flat_map(|item| unused_part(item, last)).chain(spare_among_copies(&runs, keep)).collect();
-    let mut removed = remove_each(&here);
+    local_items = local_items
+        .into_iter()
+        .flat_map(|item| unused_part(item, last))
+        .chain(spare_among_copies(&runs, keep))
+        .collect();
+    let mut removed = remove_each(&local_items);
 
     // A node that the last run did not see in the cluster has left it.
     let is_member = |run: &&NodeRun| {
@@ -58,7 +63,14 @@ pub async fn clean_up(context: &Context, keep: Retention) -> Result<usize, Error
 }
 
 fn remove_each(items: &[Item]) -> usize {
-    items.iter().filter(|item| item.remove().inspect_err(|error| log::warn!("{}", error.message)).is_ok()).count()
+    let mut removed = 0;
+    for item in items {
+        match item.remove() {
+            Ok(()) => removed += 1,
+            Err(error) => log::warn!("{}", error.message),
+        }
+    }
+    removed
 }
 
 /// Returns the number of removed items, and the runs whose backups remain.
@@ -92,7 +104,8 @@ fn unused_part(release: Item, running: Option<&K3sVersion>) -> Vec<Item> {
             large.map(|file| Item::new(release.what, &file, None)).collect()
         }
         Some((tag, running)) if tag < running => vec![release],
-        _ => Vec::from_iter((age.as_secs() > UNUSED_DAYS * 24 * 60 * 60).then_some(release)),
+        _ if age.as_secs() > UNUSED_DAYS * 24 * 60 * 60 => vec![release],
+        _ => Vec::new(),
     }
 }
 
@@ -100,36 +113,47 @@ pub(super) fn spare_copies(context: &Context, keep: Retention) -> Result<Vec<Ite
     Ok(spare_among_copies(&own_runs(context)?, keep))
 }
 
+/// Returns the backup copies that are incomplete, or that the retention `keep` no longer covers.
+///
 /// Belay removes only the copies that a journal on this machine records. Each location keeps its own good backups.
 fn spare_among_copies(runs: &[NodeRun], keep: Retention) -> Vec<Item> {
-    let (mut places, mut spare): (BTreeMap<_, (Vec<_>, BTreeMap<_, _>)>, _) = (BTreeMap::new(), Vec::new());
+    if !matches!(keep, Retention::Periods { .. }) {
+        return Vec::new();
+    }
+    // For each location and node: its intact backups, and their paths by run.
+    let mut by_location: BTreeMap<_, (Vec<_>, BTreeMap<_, _>)> = BTreeMap::new();
+    let mut spare = Vec::new();
     let changes = || runs.iter().rev().filter(|run| run.has_changed_k3s());
     let last_upgrade = changes().find(|run| run.plan.goal == Goal::Upgrade).map(|run| &run.plan.id);
     let restored = changes().next().and_then(|run| Some(&run.plan.restore.as_ref()?.run));
-    for run in runs.iter().filter(|_| matches!(keep, Retention::Periods { .. })) {
+    for run in runs {
         let is_pinned = [last_upgrade, restored].contains(&Some(&run.plan.id));
-        for (place, path) in run.copies() {
+        for (location, path) in run.copies() {
             let partial = PathBuf::from(format!("{}.partial", path.display()));
-            let (copy, rest) = (path.clone(), partial.clone());
-            let found = share::access(place.map_or(&path, Path::new), move |_| {
+            let (copy, partial_copy) = (path.clone(), partial.clone());
+            let found = share::access(location.map_or(&path, Path::new), move |_| {
                 let receipt = copy.join("receipt.json");
                 let lacks_receipt = copy.is_dir() && matches!(receipt.try_exists(), Ok(false));
-                Ok((copy.is_file() || receipt.is_file(), lacks_receipt, rest.exists()))
+                Ok((copy.is_file() || receipt.is_file(), lacks_receipt, partial_copy.exists()))
             });
             // Copies on a share that does not respond are kept.
-            let Ok((is_whole, lacks_receipt, has_partial)) = found else { continue };
+            let Ok((is_intact, lacks_receipt, has_partial)) = found else { continue };
             // Only an interrupted removal leaves a copy without its verification record.
             let is_half_removed = run.plan.backup_reason().is_routine() && lacks_receipt;
-            let rests = [(has_partial, &partial), (is_half_removed, &path)].into_iter().filter(|(is_left, _)| *is_left);
-            spare.extend(rests.map(|(_, path)| Item::new("incomplete", path, Some(run.plan.id.clone()))));
-            if let Some(backup) = run.backup(is_pinned).filter(|_| is_whole) {
-                let (backups, paths) = places.entry((place, run.plan.node())).or_default();
+            if has_partial {
+                spare.push(Item::new("incomplete", &partial, Some(run.plan.id.clone())));
+            }
+            if is_half_removed {
+                spare.push(Item::new("incomplete", &path, Some(run.plan.id.clone())));
+            }
+            if is_intact && let Some(backup) = run.backup(is_pinned) {
+                let (backups, paths) = by_location.entry((location, run.plan.node())).or_default();
                 paths.insert(backup.run.clone(), path);
                 backups.push(backup);
             }
         }
     }
-    for (backups, paths) in places.values() {
+    for (backups, paths) in by_location.values() {
         let chosen = choose_backups(backups, keep).spare.into_iter();
         spare.extend(chosen.filter_map(|it| Some(Item::new("older copy", paths.get(&it.run)?, Some(it.run.clone())))));
     }
@@ -139,23 +163,28 @@ fn spare_among_copies(runs: &[NodeRun], keep: Retention) -> Vec<Item> {
 /// The runs of scheduled backups and reboots that have no backup left, and the large files of old upgrades. A journal is needed
 /// to verify its copies, so it is kept while their share is unavailable.
 fn old_records(runs: &[NodeRun], on_this_node: &BTreeSet<String>) -> Vec<Item> {
-    let is_gone = |(place, path): (Option<&str>, PathBuf)| {
-        place.is_none_or(|to| ensure_mounted(to.as_ref()).is_ok())
+    let is_gone = |(location, path): (Option<&str>, PathBuf)| {
+        location.is_none_or(|to| ensure_mounted(to.as_ref()).is_ok())
             && matches!(share::access(&path, Path::try_exists), Ok(false))
     };
-    let is_spent = |run: &NodeRun| {
+    let has_no_backup_left = |run: &NodeRun| {
         matches!(run.plan.backup_reason(), BackupReason::Regular | BackupReason::Reboot)
             && !on_this_node.contains(&run.plan.id)
             && run.copies().all(is_gone)
     };
     let by_run = || runs.chunk_by(|one, other| one.plan.id == other.plan.id).rev();
-    let spent = by_run().filter(|nodes| nodes.iter().all(is_spent)).filter_map(<[_]>::first).skip(RECENT_RUNS);
+    let obsolete =
+        by_run().filter(|nodes| nodes.iter().all(has_no_backup_left)).filter_map(<[_]>::first).skip(RECENT_RUNS);
     let upgrades = by_run().filter_map(<[_]>::first).filter(|run| run.plan.goal == Goal::Upgrade).skip(RECENT_UPGRADES);
     let large = upgrades.flat_map(|NodeRun { dir, .. }| {
         let logs = dir.log_files().unwrap_or_default().into_iter().map(|(_, path)| path);
         logs.chain(["html", "json"].map(|form| dir.report_path(form))).filter(|path| path.exists())
     });
-    spent.map(|run| run.dir.path().to_owned()).chain(large).map(|path| Item::new("old record", &path, None)).collect()
+    obsolete
+        .map(|run| run.dir.path().to_owned())
+        .chain(large)
+        .map(|path| Item::new("old record", &path, None))
+        .collect()
 }
 
 impl NodeRun {

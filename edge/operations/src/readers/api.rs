@@ -17,13 +17,14 @@ pub async fn read_through_api(
     to: Option<&K3sVersion>,
     knowledge: &Knowledge,
 ) -> Result<(Facts, Vec<String>), Error> {
-    let greeting = async {
+    let connection = async {
         let api = Api::connect_with(file.server(), file).await?;
         Ok((api.git_version().await?, api))
     };
-    let late = || ClusterError::Timeout { asking: "connecting to the API".to_owned(), within: FIRST_ANSWER.into() };
-    let answer = tokio::time::timeout(FIRST_ANSWER, greeting).await.unwrap_or_else(|_| Err(late()));
-    let (version, api) = answer.map_err(|error| explained(&error, file))?;
+    let timeout_error =
+        || ClusterError::Timeout { asking: "connecting to the API".to_owned(), within: FIRST_ANSWER.into() };
+    let answer = tokio::time::timeout(FIRST_ANSWER, connection).await.unwrap_or_else(|_| Err(timeout_error()));
+    let (version, api) = answer.map_err(|error| explain_error(&error, file))?;
     let from: K3sVersion = version.parse().map_err(|_| not_k3s(&version, file))?;
 
     let kinds = to.map(|to| ending_kinds(&from, to, knowledge)).unwrap_or_default();
@@ -36,7 +37,7 @@ pub async fn read_through_api(
             file.server()
         );
     }
-    let (facts, notes) = read.map_err(|error| explained(&error, file))?;
+    let (facts, notes) = read.map_err(|error| explain_error(&error, file))?;
     ensure_few_nodes(facts.cluster.as_ref().map_or(0, |cluster| cluster.nodes.len()))
         .map_err(|error| Error::refused(ErrorCode::Unsupported, error))?;
     Ok((facts, notes))
@@ -53,7 +54,7 @@ fn not_k3s(version: &str, file: &Kubeconfig) -> Error {
         .with_hint("list the contexts: kubectl config get-contexts. Choose another one with --context NAME")
 }
 
-fn explained(error: &ClusterError, file: &Kubeconfig) -> Error {
+fn explain_error(error: &ClusterError, file: &Kubeconfig) -> Error {
     let name = cluster_name(file);
     let (why, next) = match error {
         ClusterError::Denied { status: 401, .. } => (

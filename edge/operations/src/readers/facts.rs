@@ -19,28 +19,28 @@ use crate::request::Objects;
 const BETWEEN_NOTES: Duration = Duration::from_secs(10);
 
 /// Reads the facts of a node; `None` means this machine.
-pub async fn gather_facts(over: Option<&Destination>) -> Result<Gathered, Error> {
-    gather_facts_with(over, None, false).await
+pub async fn gather_facts(destination: Option<&Destination>) -> Result<Gathered, Error> {
+    gather_facts_with(destination, None, false).await
 }
 
 /// Like [`gather_facts`], with two slower reads: `objects` reads the cluster's objects, and `deep` compares every file
 /// that K3s has unpacked with K3s' own list and gives SQLite's check more time, which every plan needs.
 pub async fn gather_facts_with(
-    over: Option<&Destination>,
+    destination: Option<&Destination>,
     objects: Option<Objects>,
     deep: bool,
 ) -> Result<Gathered, Error> {
-    gather_facts_as(over, objects, deep, None).await
+    gather_facts_as(destination, objects, deep, None).await
 }
 
 /// Like [`gather_facts_with`], but reads the API with the permissions of a kubeconfig instead of as the administrator.
 pub async fn gather_facts_as(
-    over: Option<&Destination>,
+    destination: Option<&Destination>,
     objects: Option<Objects>,
     deep: bool,
     kubeconfig: Option<&Kubeconfig>,
 ) -> Result<Gathered, Error> {
-    let mut link = open_link(over).await?;
+    let mut link = open_link(destination).await?;
     let mut last_note = None;
     let show_wait = |note: &str| {
         if last_note.is_none_or(|at: Instant| at.elapsed() >= BETWEEN_NOTES) {

@@ -20,7 +20,9 @@ pub fn add_failed_upgrades(state: &StateDir, facts: &mut Facts) -> Result<(), Er
         if run.gave_up.is_some() || !run.binaries.is_empty() {
             failed.retain(|earlier| earlier.to != run.to);
         }
-        failed.extend(run.gave_up.zip(run.failure).map(|(to, why)| FailedUpgrade { run: run.id, to, why }));
+        if let (Some(to), Some(why)) = (run.gave_up, run.failure) {
+            failed.push(FailedUpgrade { run: run.id, to, why });
+        }
     }
     facts.failed_upgrades = failed;
     Ok(())

@@ -1,4 +1,5 @@
-//! Makes sure that only one run at a time works on a cluster.
+//! Finds the unfinished run of a cluster, so that only one run at a time works on it. A `Holding` describes such a run and the
+//! process that holds its lock.
 
 use belay_node::Link;
 use belay_plan::NodePlan;

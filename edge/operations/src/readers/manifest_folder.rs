@@ -75,6 +75,7 @@ fn manifest_folder(dir: &Path) -> Result<ManifestFolder, Error> {
     Ok(reading.finish())
 }
 
+/// The state of a walk through one folder. Its methods take paths that are `relative` to `root`.
 #[derive(Default)]
 struct Reading {
     root: PathBuf,
@@ -96,51 +97,51 @@ impl Reading {
     fn walk(&mut self) {
         // The user may have named a directory inside a chart.
         let in_chart = self.root.ancestors().skip(1).take(2).any(|above| above.join("Chart.yaml").is_file());
-        let mut open = vec![(PathBuf::new(), in_chart)];
-        let mut seen = 0_usize;
-        // `open` is a stack. Names are pushed in reverse order, so that they are visited in order.
-        while let Some((below, in_chart)) = open.pop() {
-            let path = self.path(&below);
-            seen = seen.saturating_add(1);
-            if seen > MAX_ENTRIES {
-                return self.add_unread(&below, 0, format!("more than {MAX_ENTRIES} files: the rest was not read"));
+        let mut pending = vec![(PathBuf::new(), in_chart)];
+        let mut visited_count = 0_usize;
+        // `pending` is a stack. Names are pushed in reverse order, so that they are visited in order.
+        while let Some((relative, in_chart)) = pending.pop() {
+            let path = self.path(&relative);
+            visited_count = visited_count.saturating_add(1);
+            if visited_count > MAX_ENTRIES {
+                return self.add_unread(&relative, 0, format!("more than {MAX_ENTRIES} files: the rest was not read"));
             }
             let Ok(meta) = fs::symlink_metadata(&path) else {
-                self.add_unread(&below, 0, "it is gone, or may not be read".to_owned());
+                self.add_unread(&relative, 0, "it is gone, or may not be read".to_owned());
                 continue;
             };
             if meta.is_symlink() {
-                self.read_link(&below, in_chart);
+                self.read_link(&relative, in_chart);
             } else if meta.is_dir() {
-                if below.components().count() > MAX_DEPTH {
-                    self.add_unread(&below, 0, format!("deeper than {MAX_DEPTH} directories"));
+                if relative.components().count() > MAX_DEPTH {
+                    self.add_unread(&relative, 0, format!("deeper than {MAX_DEPTH} directories"));
                     continue;
                 }
                 let in_chart = in_chart || path.join("Chart.yaml").is_file();
                 match file_names(&path) {
                     Ok(names) => {
                         let wanted = names.into_iter().rev().filter(|name| !SKIPPED.contains(&name.as_str()));
-                        open.extend(wanted.map(|name| (below.join(name), in_chart)));
+                        pending.extend(wanted.map(|name| (relative.join(name), in_chart)));
                     }
-                    Err(error) => self.add_unread(&below, 0, error.to_string()),
+                    Err(error) => self.add_unread(&relative, 0, error.to_string()),
                 }
-            } else if is_manifest(&path) || below.as_os_str().is_empty() {
+            } else if is_manifest(&path) || relative.as_os_str().is_empty() {
                 if meta.is_file() {
-                    self.read_file(&below, in_chart);
+                    self.read_file(&relative, in_chart);
                 } else {
                     let what = if meta.file_type().is_fifo() { "a pipe" } else { "no regular file" };
-                    self.add_unread(&below, 0, format!("it is {what}"));
+                    self.add_unread(&relative, 0, format!("it is {what}"));
                 }
             } else if let Some(why) = why_unreadable(&path, in_chart) {
-                self.add_unread(&below, 0, why.to_owned());
+                self.add_unread(&relative, 0, why.to_owned());
             }
         }
     }
 
     /// Reads the file that a link leads to, under that file's own name. It does nothing if the walk reads that file
     /// anyway, and follows no link out of the folder.
-    fn read_link(&mut self, below: &Path, in_chart: bool) {
-        let path = self.path(below);
+    fn read_link(&mut self, relative: &Path, in_chart: bool) {
+        let path = self.path(relative);
         match fs::canonicalize(&path) {
             Ok(to) if to.starts_with(&self.root) => {
                 let is_walked_anyway = to.is_dir() || is_manifest(&to);
@@ -151,50 +152,50 @@ impl Reading {
                     self.read_file(target, in_chart);
                 }
             }
-            Ok(_) => self.add_unread(below, 0, "a link that leads out of the folder is not followed".to_owned()),
-            Err(_) if is_manifest(&path) => self.add_unread(below, 0, "a link that leads nowhere".to_owned()),
+            Ok(_) => self.add_unread(relative, 0, "a link that leads out of the folder is not followed".to_owned()),
+            Err(_) if is_manifest(&path) => self.add_unread(relative, 0, "a link that leads nowhere".to_owned()),
             Err(_) => {}
         }
     }
 
-    fn read_file(&mut self, below: &Path, in_chart: bool) {
-        let text = match self.read_text(below) {
+    fn read_file(&mut self, relative: &Path, in_chart: bool) {
+        let text = match self.read_text(relative) {
             Ok(text) => text,
-            Err(why) => return self.add_unread(below, 0, why),
+            Err(why) => return self.add_unread(relative, 0, why),
         };
         self.files = self.files.saturating_add(1);
         if text.starts_with("$ANSIBLE_VAULT") {
-            return self.add_unread(below, 0, "it is encrypted (Ansible vault)".to_owned());
+            return self.add_unread(relative, 0, "it is encrypted (Ansible vault)".to_owned());
         }
-        if self.path(below).ends_with("Chart.yaml") {
-            self.add_chart(below, &text);
+        if self.path(relative).ends_with("Chart.yaml") {
+            self.add_chart(relative, &text);
         }
-        self.add_listed_charts(below, &text);
+        self.add_listed_charts(relative, &text);
         // A file without this word uses no API, whatever its format.
         if !text.contains("apiVersion") {
             return;
         }
-        let in_templates = self.path(below).components().any(|part| part.as_os_str() == "templates");
+        let in_templates = self.path(relative).components().any(|part| part.as_os_str() == "templates");
         let has_actions = text.contains("{{") || text.contains("{%");
         // JSON is read as YAML, which does not allow its tabs.
-        let is_json = below.extension().is_some_and(|extension| extension == "json");
+        let is_json = relative.extension().is_some_and(|extension| extension == "json");
         let yaml = if is_json { text.replace('\t', " ") } else { text };
         match Written::all(&yaml) {
-            Ok(objects) if !(has_actions && in_chart && in_templates) => self.add_objects(below, objects, false),
-            Err(error) if !has_actions => self.add_unread(below, error.line, "it is not YAML".to_owned()),
+            Ok(objects) if !(has_actions && in_chart && in_templates) => self.add_objects(relative, objects, false),
+            Err(error) if !has_actions => self.add_unread(relative, error.line, "it is not YAML".to_owned()),
             _ => {
                 let read = Templated::read(&yaml);
-                self.add_objects(below, read.objects, true);
+                self.add_objects(relative, read.objects, true);
                 for line in read.computed {
-                    self.add_unread(below, line, "the template computes which API it uses".to_owned());
+                    self.add_unread(relative, line, "the template computes which API it uses".to_owned());
                 }
             }
         }
     }
 
     /// Kustomize and Helm download the charts that these files list.
-    fn add_listed_charts(&mut self, below: &Path, text: &str) {
-        let path = self.path(below);
+    fn add_listed_charts(&mut self, relative: &Path, text: &str) {
+        let path = self.path(relative);
         let key = match path.file_name().and_then(|name| name.to_str()) {
             Some("kustomization.yaml" | "kustomization.yml") => "helmCharts",
             Some("Chart.yaml") if !path.with_file_name("charts").is_dir() => "dependencies",
@@ -204,14 +205,14 @@ impl Reading {
             |line: &str| line.strip_prefix(key).and_then(|it| it.strip_prefix(':')).is_some_and(|it| it.trim() != "[]");
         let found = text.lines().zip(1..).find(|(line, _)| has_list(line));
         if let Some((_, line)) = found.filter(|_| self.chart_references.len() < MAX_UNREAD) {
-            let (file, name) = (self.shown_path(below), format!("`{key}`"));
+            let (file, name) = (self.shown_path(relative), format!("`{key}`"));
             self.chart_references.push(WrittenPlace { file, line, name, template: false });
         }
     }
 
-    fn add_chart(&mut self, below: &Path, text: &str) {
+    fn add_chart(&mut self, relative: &Path, text: &str) {
         // Helm ignores the `kubeVersion` of a subchart.
-        let path = self.path(below);
+        let path = self.path(relative);
         let above = path.ancestors().nth(2).filter(|above| above.ends_with("charts"));
         if above.is_some_and(|above| above.with_file_name("Chart.yaml").is_file()) {
             return;
@@ -219,18 +220,18 @@ impl Reading {
         match ChartFile::read(text) {
             Ok(chart) if chart.kube_version.is_empty() => {}
             Ok(ChartFile { name, kube_version, line }) => {
-                let file = self.shown_path(below);
+                let file = self.shown_path(relative);
                 self.charts.push(FolderChart { file, line, name, kube_version });
             }
-            Err(error) => self.add_unread(below, error.line, "it is not YAML".to_owned()),
+            Err(error) => self.add_unread(relative, error.line, "it is not YAML".to_owned()),
         }
     }
 
-    fn read_text(&mut self, below: &Path) -> Result<String, String> {
+    fn read_text(&mut self, relative: &Path) -> Result<String, String> {
         // The file may have been replaced by a link or a pipe since the walk saw it. These flags neither follow nor
         // wait.
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        let path = self.path(below);
+        let path = self.path(relative);
         let file = rustix::fs::open(&path, flags, Mode::empty()).map(File::from).map_err(|error| error.to_string())?;
         let meta = file.metadata().map_err(|error| error.to_string())?;
         if !meta.is_file() {
@@ -252,8 +253,8 @@ impl Reading {
         if text.contains('\0') { Err("it is binary".to_owned()) } else { Ok(text) }
     }
 
-    fn add_objects(&mut self, below: &Path, objects: Vec<Written>, template: bool) {
-        let file = self.shown_path(below);
+    fn add_objects(&mut self, relative: &Path, objects: Vec<Written>, template: bool) {
+        let file = self.shown_path(relative);
         self.objects = self.objects.saturating_add(objects.len() as u64);
         for object in objects {
             if object.refers_to_chart() && self.chart_references.len() < MAX_UNREAD {
@@ -266,7 +267,7 @@ impl Reading {
             let Written { line, api_version, kind, name, .. } = object;
             // The version or the kind contains a template action.
             if api_version.contains("{{") || kind.contains("{{") {
-                self.add_unread(below, line, "the template computes which API it uses".to_owned());
+                self.add_unread(relative, line, "the template computes which API it uses".to_owned());
                 continue;
             }
             let (count, places) = self.apis.entry((api_version, kind)).or_default();
@@ -294,19 +295,19 @@ impl Reading {
         }
     }
 
-    /// `below` is empty for the root, which may be a file and so must not get a trailing slash.
-    fn path(&self, below: &Path) -> PathBuf {
-        if below.as_os_str().is_empty() { self.root.clone() } else { self.root.join(below) }
+    /// `relative` is empty for the root, which may be a file and so must not get a trailing slash.
+    fn path(&self, relative: &Path) -> PathBuf {
+        if relative.as_os_str().is_empty() { self.root.clone() } else { self.root.join(relative) }
     }
 
     /// The path of a file for display, relative to the same directory as the path that the user specified.
-    fn shown_path(&self, below: &Path) -> String {
-        let path = if below.as_os_str().is_empty() { self.named.clone() } else { self.named.join(below) };
+    fn shown_path(&self, relative: &Path) -> String {
+        let path = if relative.as_os_str().is_empty() { self.named.clone() } else { self.named.join(relative) };
         path.strip_prefix(".").unwrap_or(&path).to_string_lossy().into_owned()
     }
 
-    fn add_unread(&mut self, below: &Path, line: u32, why: String) {
-        let file = self.shown_path(below);
+    fn add_unread(&mut self, relative: &Path, line: u32, why: String) {
+        let file = self.shown_path(relative);
         match self.unread.len() {
             ..MAX_UNREAD => self.unread.push(UnreadFile { file, line, why }),
             MAX_UNREAD => self.unread.push(UnreadFile { file, line, why: format!("{why}; more are not named") }),

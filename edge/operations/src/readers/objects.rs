@@ -11,14 +11,21 @@ use crate::logins::link::open_link;
 use crate::request::Objects;
 
 /// Adds the objects to the facts of the node at the other end of `link`.
-pub async fn add_objects(link: &mut Link, asked: Objects, kubeconfig: Option<&Kubeconfig>, gathered: &mut Gathered) {
+pub async fn add_objects(
+    link: &mut Link,
+    requested: Objects,
+    kubeconfig: Option<&Kubeconfig>,
+    gathered: &mut Gathered,
+) {
     let facts = &mut gathered.facts;
-    let Some(node) = facts.asked_node().filter(|node| asked != Objects::Quick || node.helper.uid == 0) else { return };
+    let Some(node) = facts.asked_node().filter(|node| requested != Objects::Quick || node.helper.uid == 0) else {
+        return;
+    };
     // Without an API, as without root, other rules block the upgrade and explain why.
-    if asked == Objects::Quick && facts.cluster.is_none() {
+    if requested == Objects::Quick && facts.cluster.is_none() {
         return;
     }
-    let source = match (asked, node.datastore.as_ref().map(DatastoreFacts::exact_kind)) {
+    let source = match (requested, node.datastore.as_ref().map(DatastoreFacts::exact_kind)) {
         (Objects::Quick, _) if link.only_plans() => Objects::Quick,
         (Objects::Quick, Some(DatastoreKind::Sqlite)) => Objects::Now,
         // The published role may not list Secrets.
@@ -29,12 +36,12 @@ pub async fn add_objects(link: &mut Link, asked: Objects, kubeconfig: Option<&Ku
         gather_inventory(link, source == Objects::Now, facts).await;
     }
     let has_helm = facts.objects.as_ref().is_some_and(|objects| objects.helm().releases.is_some());
-    let asks_api = match kubeconfig {
+    let needs_helm_from_api = match kubeconfig {
         Some(_) => !has_helm,
         // For a planner, the server has already added Helm's releases to the facts.
         None => !(link.only_plans() || has_helm && source == Objects::Now),
     };
-    if asks_api && facts.cluster.is_some() {
+    if needs_helm_from_api && facts.cluster.is_some() {
         gather_helm_releases(link, kubeconfig, facts).await;
     }
     if let Some(ObjectFacts::Unread { why, .. }) = &facts.objects {
@@ -46,7 +53,7 @@ pub async fn add_objects(link: &mut Link, asked: Objects, kubeconfig: Option<&Ku
 /// after all checks that can refuse: a blocked policy plans again at every reconciliation. `ssh` says how to reach the nodes.
 pub async fn add_remaining_objects(
     ssh: &BTreeMap<String, Destination>,
-    fresh: bool,
+    needs_fresh_copy: bool,
     facts: &mut Facts,
 ) -> Result<bool, Error> {
     let Some(server) = facts.nodes.iter().find(|node| has_data(node) && !facts.has_tried_inventory()) else {
@@ -56,7 +63,7 @@ pub async fn add_remaining_objects(
     if link.only_plans() {
         return Ok(false);
     }
-    gather_inventory(&mut link, fresh, facts).await;
+    gather_inventory(&mut link, needs_fresh_copy, facts).await;
     Ok(true)
 }
 

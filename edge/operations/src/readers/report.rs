@@ -56,7 +56,7 @@ pub fn report_with(dir: &RunDir, after: Option<&Facts>) -> Result<Report, Error>
 }
 
 /// Stores notes about events after the end of a run, when its journal accepts no more records.
-pub fn keep_notes(dir: &RunDir, says: Vec<String>) -> Vec<Noted> {
+pub fn save_notes(dir: &RunDir, says: Vec<String>) -> Vec<Noted> {
     let at = Clock::of_this_machine().wall();
     let notes: Vec<Noted> = says.into_iter().map(|says| Noted { at, says }).collect();
     if !notes.is_empty() {
@@ -67,7 +67,7 @@ pub fn keep_notes(dir: &RunDir, says: Vec<String>) -> Vec<Noted> {
 }
 
 /// Whether the run has ended, and no note records a failure to deliver the notification about that.
-pub fn is_end_told(dir: &RunDir) -> bool {
+pub fn is_end_notified(dir: &RunDir) -> bool {
     matches!(dir.end(), Ok(Some(_))) && !dir.path().join(NOTES).exists()
 }
 

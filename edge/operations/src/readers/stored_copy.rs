@@ -26,11 +26,11 @@ pub fn find_copy(context: &Context, from: &Copies, run: Option<&str>) -> Result<
         None => last_good(context, &copies, from)?,
     };
     let Some(copy) = chosen else {
-        let there: Vec<&str> = copies.iter().map(|copy| copy.run.as_str()).collect();
-        return Err(match (run, there.as_slice()) {
+        let run_ids: Vec<&str> = copies.iter().map(|copy| copy.run.as_str()).collect();
+        return Err(match (run, run_ids.as_slice()) {
             (Some(run), [_, ..]) => {
                 Error::refused(ErrorCode::NotFound, format!("there is no backup of run {run} in {shown}"))
-                    .with_hint(format!("the directory has backups of these runs: {}", there.join(", ")))
+                    .with_hint(format!("the directory has backups of these runs: {}", run_ids.join(", ")))
             }
             _ => Error::refused(ErrorCode::NotFound, format!("there is no complete backup in {shown}")).with_hint(
                 "specify the same directory as with --backup-to; each backup there has a receipt.json, or \
@@ -136,9 +136,9 @@ fn journalled_manifests(context: &Context, run: &str) -> Vec<Digest> {
 }
 
 /// Finds the binary that a run has left on each of these nodes.
-pub async fn add_binaries(back: &mut GoingBack, nodes: &[impl AsRef<str>], run: &str) -> Result<(), Error> {
+pub async fn add_binaries(planner: &mut GoingBack, nodes: &[impl AsRef<str>], run: &str) -> Result<(), Error> {
     for node in nodes.iter().map(AsRef::as_ref) {
-        let copies = open_link(back.ssh.get(node)).await?.restorables().await?;
+        let copies = open_link(planner.ssh.get(node)).await?.restorables().await?;
         let kept = copies.into_iter().find(|one| one.what == CopyKind::Kept && one.run == run).ok_or_else(|| {
             Error::refused(ErrorCode::NotFound, format!(
                 "{node} no longer has its binary from before run {run}: the next committed run there removes it, and \
@@ -146,7 +146,7 @@ pub async fn add_binaries(back: &mut GoingBack, nodes: &[impl AsRef<str>], run: 
             ))
             .with_hint(format!("install the earlier version there manually, or exclude {node}: --without {node}"))
         })?;
-        back.binaries.insert(node.to_owned(), kept);
+        planner.binaries.insert(node.to_owned(), kept);
     }
     Ok(())
 }

@@ -17,7 +17,7 @@ pub async fn run(context: &Context, prepared: &Prepared) -> Result<Ended, Error>
         Begin::Resume { back } => {
             let interrupt = listen_for_signals();
             // The time that a user or the policy chose for the upgrade has passed, so stop no more nodes. The next run is decided anew.
-            if context.is_in_pass && plan.goal() != Goal::Restore {
+            if context.is_reconciling && plan.goal() != Goal::Restore {
                 interrupt.forbid_stops();
             }
             resume_run(context, plan, interrupt, *back).await

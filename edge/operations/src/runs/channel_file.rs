@@ -1,4 +1,5 @@
-//! Writes the channel file of this cluster, and runs the user's command that distributes it.
+//! Writes the channel file, which lists the releases that this cluster has tested for other clusters, and runs the user's
+//! command that distributes it.
 
 use std::path::Path;
 use std::time::Duration;
@@ -35,11 +36,12 @@ pub async fn withdraw(context: &Context) -> Result<(), Error> {
         return Ok(());
     }
     let old = read_channel_file(&path).await.map_err(|error| not_published(error.to_string()))?;
-    write_and_pass_on(context, &path, &old.without_withdrawn(&read_history(context)?)).await
+    write_and_distribute(context, &path, &old.without_withdrawn(&read_history(context)?)).await
 }
 
+/// Writes the channel file if its text has changed, and runs the user's command unless it has already distributed that text.
 /// This is safe to repeat.
-pub async fn write_and_pass_on(context: &Context, path: &str, file: &ChannelFile) -> Result<(), Error> {
+pub async fn write_and_distribute(context: &Context, path: &str, file: &ChannelFile) -> Result<(), Error> {
     let text = file.to_text();
     let has_text = |path: &Path| share::access(path, |path| std::fs::read_to_string(path)).is_ok_and(|old| old == text);
     let write = |path: &Path| {
@@ -54,7 +56,9 @@ pub async fn write_and_pass_on(context: &Context, path: &str, file: &ChannelFile
         write(path)?;
         log::info!("wrote the channel file {}", path.display());
     }
-    if let Some(command) = std::env::var("BELAY_PUBLISH_COMMAND").ok().filter(|_| !has_text(&passed_on)) {
+    if let Ok(command) = std::env::var("BELAY_PUBLISH_COMMAND")
+        && !has_text(&passed_on)
+    {
         let words = ["sh".to_owned(), "-c".to_owned(), command];
         program::run(&words, "", COMMAND_TIME)
             .await

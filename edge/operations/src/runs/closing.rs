@@ -37,6 +37,8 @@ pub fn planned_tasks(context: &Context, plan: &Plan) -> Vec<ClosingTask> {
     ClosingTask::of_plan(plan, context.server_of(plan).is_none() && published_path().is_some())
 }
 
+/// Records the closing tasks that the run may need.
+///
 /// This must precede the first step of a run, and of each resume. A kill after the end would otherwise lose the tasks.
 pub fn record_intents(context: &Context, plan: &Plan) {
     let tasks = planned_tasks(context, plan);
@@ -48,7 +50,7 @@ pub fn record_intents(context: &Context, plan: &Plan) {
 }
 
 /// The pending tasks of a run that is over, and whose process has exited.
-pub fn owed_tasks(context: &Context, dir: &RunDir, with_failed: bool) -> Result<Vec<ClosingTask>, Error> {
+pub fn pending_tasks(context: &Context, dir: &RunDir, with_failed: bool) -> Result<Vec<ClosingTask>, Error> {
     let path = dir.path().join(JOURNAL);
     if !path.exists() || !is_over(dir) || dir.is_held() {
         return Ok(Vec::new());
@@ -62,7 +64,9 @@ pub fn owed_tasks(context: &Context, dir: &RunDir, with_failed: bool) -> Result<
         ..RunError::from(error).into()
     })?;
     let events: Vec<ClosingEvent> = records.into_iter().map(|record| record.body).collect();
-    let (plan, states, mut tasks) = (dir.plan()?, dir.states()?, ClosingTask::unfinished(&events, with_failed));
+    let plan = dir.plan()?;
+    let states = dir.states()?;
+    let mut tasks = ClosingTask::unfinished(&events, with_failed);
     let is_replaced =
         || next_change(context, &plan).is_some_and(|next| next.is_held() || open_rollback(context, &plan).is_none());
     tasks.retain(|task| task.is_due(&plan, &states) && (*task == ClosingTask::Withdraw || !is_replaced()));
@@ -72,7 +76,7 @@ pub fn owed_tasks(context: &Context, dir: &RunDir, with_failed: bool) -> Result<
 /// A reconciliation starts no rollback while the policy is paused, or before an API server is up after a power failure. The task
 /// then stays pending.
 pub async fn without_postponed(context: &Context, plan: &Plan, mut tasks: Vec<ClosingTask>) -> Vec<ClosingTask> {
-    if context.is_in_pass
+    if context.is_reconciling
         && tasks.contains(&ClosingTask::RollBackEtcd)
         && open_rollback(context, plan).is_none()
         && (is_rollback_paused(context) || is_postponed_for(why_no_api().await))
@@ -84,7 +88,7 @@ pub async fn without_postponed(context: &Context, plan: &Plan, mut tasks: Vec<Cl
 
 /// Reads the pause state on every call, because a user may pause the policy while Belay is planning.
 pub fn is_rollback_paused(context: &Context) -> bool {
-    context.is_in_pass
+    context.is_reconciling
         && is_postponed_for(match context.state.auto().switch() {
             Ok(switch) => switch.why_inactive(Clock::of_this_machine().wall()).map(str::to_owned),
             Err(error) => Some(error.to_string()),
@@ -103,10 +107,13 @@ fn is_postponed_for(reason: Option<String>) -> bool {
 }
 
 /// The last run, if it has or may have pending tasks. A backup that has ended since must not hide it.
-pub fn last_that_owes(context: &Context) -> Option<RunDir> {
+pub fn last_with_pending_tasks(context: &Context) -> Option<RunDir> {
     let is_past_backup = |run: &RunDir| run.plan().is_ok_and(|plan| plan.goal() == Goal::Backup) && is_over(run);
     let last = context.state.runs().ok()?.into_iter().rfind(|run| !is_past_backup(run))?;
-    (!owed_tasks(context, &last, true).is_ok_and(|owed| owed.is_empty())).then_some(last)
+    match pending_tasks(context, &last, true) {
+        Ok(tasks) if tasks.is_empty() => None,
+        _ => Some(last),
+    }
 }
 
 /// A run that needs manual intervention has ended but is not over, because `belay resume` continues it.
@@ -129,7 +136,7 @@ fn next_change(context: &Context, plan: &Plan) -> Option<RunDir> {
         !matches!(run.end(), Ok(Some(ClusterEnd::Whole(EndState::Unchanged))))
             && run.first_node_plan().is_ok_and(|it| {
                 matches!(it.goal, Goal::Upgrade | Goal::Restore)
-                    && plan.nodes.iter().any(|own| own.cluster == it.cluster)
+                    && plan.nodes.iter().any(|node_plan| node_plan.cluster == it.cluster)
             })
     })
 }

@@ -1,4 +1,4 @@
-//! Performs one follow-up of a run.
+//! Performs one follow-up: a check for regressions, minutes or hours after an upgrade.
 
 use belay_checks::{AcceptedRisks, Finding, Severity, Verdict};
 use belay_engine::FollowUp;
@@ -24,14 +24,14 @@ pub async fn recheck_changed(context: &Context) {
         }
         // An application whose change was reverted is no longer listed, even if it is still unhealthy.
         let at = Clock::of_this_machine().wall();
-        let done =
+        let result =
             Box::pin(follow_up(context, &run, Span::seconds(at.duration_since(ended).as_secs().unsigned_abs()), at))
                 .await;
-        if !done.worse.is_empty() {
+        if !result.worse.is_empty() {
             continue;
         }
         let mut follow_ups = past.aftermath.follow_ups.clone();
-        follow_ups.done.push(done);
+        follow_ups.done.push(result);
         if let Err(error) = run.keep_follow_ups(&follow_ups) {
             log::warn!("the follow-up of run {} could not be saved: {error}", past.id);
         }
@@ -46,45 +46,45 @@ fn last_changed(context: &Context, run: &RunDir) -> Vec<UnhealthyObject> {
 
 /// Finds the regressions since the run, and informational findings. A failure to check also counts as a regression.
 pub async fn follow_up(context: &Context, run: &RunDir, after: Span, at: jiff::Timestamp) -> FollowUp {
-    let policy = AcceptedRisks { accepted: Vec::new(), today: today() };
-    let mut done = FollowUp::new(after, at);
-    let (gathered, findings) = match judge_since(context, run, &policy).await {
+    let no_accepted_risks = AcceptedRisks { accepted: Vec::new(), today: today() };
+    let mut result = FollowUp::new(after, at);
+    let (gathered, findings) = match judge_since(context, run, &no_accepted_risks).await {
         Ok(judged) => judged,
         Err(error) => {
             // An acceptance of this failure must not cover one with another cause.
             let id = format!("{}/{}", ErrorCode::FactsMissing, error.code);
-            done.add_regression(id, format!("Belay could not look: {}", error.message));
-            return FollowUp { changed: last_changed(context, run), ..done };
+            result.add_regression(id, format!("Belay could not look: {}", error.message));
+            return FollowUp { changed: last_changed(context, run), ..result };
         }
     };
     let facts = gathered.facts;
     if facts.cluster.is_none() {
-        done.add_regression(ErrorCode::ApiUnavailable, "the API of K3s does not answer".to_owned());
+        result.add_regression(ErrorCode::ApiUnavailable, "the API of K3s does not answer".to_owned());
     } else if let Some(unread) = facts.unread.iter().find(|unread| unread.fact == belay_facts::Since::UNREAD) {
-        done.add_regression(ErrorCode::FactsMissing, format!("Belay could not look: {}", unread.why));
+        result.add_regression(ErrorCode::FactsMissing, format!("Belay could not look: {}", unread.why));
     }
-    let has_read_cluster = done.worse.is_empty();
-    done.changed = match &facts.since {
+    let has_read_cluster = result.worse.is_empty();
+    result.changed = match &facts.since {
         Some(since) if has_read_cluster => since.changed.clone(),
         _ => last_changed(context, run),
     };
     for finding in &findings {
-        let Some(says) = worse_in_words(finding) else { continue };
+        let Some(description) = describe_regression(finding) else { continue };
         if finding.severity == Severity::Info || finding.rule == "belay-since-changed" {
-            done.noticed.push(says);
+            result.noticed.push(description);
         } else {
-            done.add_regression(&finding.rule, says);
+            result.add_regression(&finding.rule, description);
         }
     }
     // The timer may lack the SSH keys with which a user upgraded the other nodes, so this is only informational.
     if facts.since.is_none_or(|since| since.k3s_restarts.is_none()) {
-        done.noticed.push("Belay could not read the K3s restarts and errors on every node".to_owned());
+        result.noticed.push("Belay could not read the K3s restarts and errors on every node".to_owned());
     }
-    done
+    result
 }
 
 /// A resource shortage during the run is over and is already in its report, so it must not block a policy.
-fn worse_in_words(finding: &Finding) -> Option<String> {
+fn describe_regression(finding: &Finding) -> Option<String> {
     (finding.verdict == Verdict::Yes && finding.rule != "belay-since-shortage")
         .then(|| format!("{} ({})", finding.title, finding.evidence.join(", ")))
 }
@@ -109,7 +109,7 @@ mod tests {
             accepted: None,
             missing: Vec::new(),
         };
-        assert_eq!(worse_in_words(&finding("belay-since-slower")).unwrap(), "It is bad (n1)");
-        assert_eq!(worse_in_words(&finding("belay-since-shortage")), None);
+        assert_eq!(describe_regression(&finding("belay-since-slower")).unwrap(), "It is bad (n1)");
+        assert_eq!(describe_regression(&finding("belay-since-shortage")), None);
     }
 }

@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::error::Error;
 
 /// The report is delayed while the objects are saved.
-const LONGEST: Duration = Duration::from_secs(120);
+const TIME_LIMIT: Duration = Duration::from_secs(120);
 /// These kinds come first, because other objects depend on them.
 const FIRST: [&str; 3] = ["namespaces", "serviceaccounts", "persistentvolumes"];
 
@@ -28,13 +28,15 @@ struct Stored<'a> {
 /// Saves the objects that a rollback or a restore has discarded. `None` if none of them could be applied.
 pub async fn save_lost_objects(context: &Context, node: Option<&Destination>, report: &Report) -> Option<SavedObjects> {
     let objects: Vec<&LostObject> = report.lost()?.objects.iter().filter(|it| it.can_be_applied()).collect();
-    objects.first()?;
+    if objects.is_empty() {
+        return None;
+    }
     let saved = async {
         let (mut link, api) = open_api("the server", node).await?;
         let values = link.lost_values(&report.run).await?.0;
-        let stored =
+        let stored_objects =
             objects.iter().map(|it| Stored { name: it.display(), resource: &it.resource, value: values.get(&it.key) });
-        save(context, (node, &api), &report.run, stored.collect()).await
+        save(context, (node, &api), &report.run, stored_objects.collect()).await
     };
     Some(saved.await.unwrap_or_else(|error| unsaved(objects.iter().map(|it| it.display()), &error)))
 }
@@ -56,8 +58,9 @@ pub async fn save_vanished_objects(context: &Context, dir: &RunDir, report: &Rep
         Err(why) => return Some(Vanished { unknown: Some(why), ..Vanished::default() }),
     };
     let missing = || vanished.iter().filter(|it| !it.recreated);
-    let stored = missing().map(|it| Stored { name: it.display(), resource: &it.resource, value: values.get(&it.key) });
-    let saved = save(context, (node, &api), &format!("{}-vanished", report.run), stored.collect()).await;
+    let stored_objects =
+        missing().map(|it| Stored { name: it.display(), resource: &it.resource, value: values.get(&it.key) });
+    let saved = save(context, (node, &api), &format!("{}-vanished", report.run), stored_objects.collect()).await;
     let saved = saved.unwrap_or_else(|error| unsaved(missing().map(|it| it.display()), &error));
     let saved = missing().next().map(|_| saved);
     Some(Vanished { unknown: None, objects: vanished, unlisted, saved })
@@ -77,10 +80,14 @@ async fn save(
     mut objects: Vec<Stored<'_>>,
 ) -> Result<SavedObjects, Error> {
     objects.sort_by_key(|it| FIRST.iter().position(|first| *first == it.resource).unwrap_or(FIRST.len()));
-    let (mut items, mut left_out, begun) = (Vec::new(), Vec::new(), Instant::now());
+    let mut items = Vec::new();
+    let mut left_out = Vec::new();
+    let started_at = Instant::now();
     for object in objects {
         let manifest = match object.value {
-            Some(_) if begun.elapsed() >= LONGEST => Err("the time limit for saving objects was reached".to_owned()),
+            Some(_) if started_at.elapsed() >= TIME_LIMIT => {
+                Err("the time limit for saving objects was reached".to_owned())
+            }
             Some(value) => api.manifest_of(object.resource, value).await,
             None => Err("the node did not save its content separately".to_owned()),
         };

@@ -62,7 +62,7 @@ fn ensure_private(file: &Path) -> Result<(), Error> {
 }
 
 /// Notifies heartbeat monitors that a run is starting. Belay does not wait for their response.
-pub fn tell_of_begin(recipients: &[Recipient], run: &str) {
+pub fn notify_of_start(recipients: &[Recipient], run: &str) {
     let message = Message {
         event: "began",
         run: run.to_owned(),
@@ -77,7 +77,7 @@ pub fn tell_of_begin(recipients: &[Recipient], run: &str) {
 }
 
 /// Notifies the recipients of how a run ended. Returns a sentence for each recipient that did not get the message.
-pub async fn tell_of_end(state: &StateDir, recipients: &[Recipient], report: &Report) -> Vec<String> {
+pub async fn notify_of_end(state: &StateDir, recipients: &[Recipient], report: &Report) -> Vec<String> {
     let level = match report.state() {
         // Successful backups are routine, because they typically run every night.
         Some(EndState::Committed) if report.goal == Goal::Backup => Level::Routine,
@@ -98,7 +98,7 @@ pub async fn tell_of_end(state: &StateDir, recipients: &[Recipient], report: &Re
 }
 
 /// Notifies the recipients that `belay` has exited with a run unfinished.
-pub async fn tell_of_error(state: &StateDir, recipients: &[Recipient], run: &str, error: &Error) {
+pub async fn notify_of_error(state: &StateDir, recipients: &[Recipient], run: &str, error: &Error) {
     let message = Message {
         event: "left",
         run: run.to_owned(),

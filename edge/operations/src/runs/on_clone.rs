@@ -52,9 +52,13 @@ pub async fn run_on_clone(context: &Context, prepared: &Prepared, facts: &Facts)
 
 fn judge_rehearsal(context: &Context, facts: Facts, result: &Rehearsal) -> Result<Vec<Finding>, Error> {
     let facts = Facts { rehearsals: vec![result.clone()], ..facts };
-    let edge = VersionChange { from: result.from.clone(), to: Some(result.to.clone()) };
-    let mut findings =
-        check(&facts, &edge, &context.known()?.knowledge, &AcceptedRisks { accepted: Vec::new(), today: today() });
+    let version_change = VersionChange { from: result.from.clone(), to: Some(result.to.clone()) };
+    let mut findings = check(
+        &facts,
+        &version_change,
+        &context.known()?.knowledge,
+        &AcceptedRisks { accepted: Vec::new(), today: today() },
+    );
     // No Helm job runs on a clone, so these two rules predict what the charts would do.
     let is_of_charts = |it: &Finding| {
         !result.drill && it.verdict == Verdict::Yes && [DROPS_ACCESS_LIMIT, DROPS_VALUES].contains(&it.rule.as_str())

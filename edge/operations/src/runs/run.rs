@@ -16,11 +16,11 @@ use crate::exit::Exit;
 use crate::plan_inputs::advisories::count_advisories_after;
 use crate::prepared::{Ended, Prepared};
 use crate::readers::facts::gather_facts;
-use crate::readers::report::{SAVED_OBJECTS, VANISHED, keep_notes, read_report, report_with};
+use crate::readers::report::{SAVED_OBJECTS, VANISHED, read_report, report_with, save_notes};
 use crate::root::ensure_root;
 use crate::runs::closing::record_intents;
 use crate::runs::lost_objects::{save_lost_objects, save_vanished_objects};
-use crate::runs::notify::{reachable_recipients, tell_of_begin, tell_of_end, tell_of_error};
+use crate::runs::notify::{notify_of_end, notify_of_error, notify_of_start, reachable_recipients};
 use crate::runs::signals::listen_for_signals;
 use crate::runs::tending::rest_if_done;
 
@@ -42,7 +42,7 @@ pub async fn start_run(context: &Context, prepared: &Prepared, facts: &Facts) ->
     let Prepared { plan, findings, preview, follow_ups, allowance, .. } = prepared;
     let dir = context.state.run(&plan.id);
     let interrupt = listen_for_signals();
-    // If this fails, the run must not start. `look_after` repeats it, because `belay tend` removes a timer that has no run.
+    // If this fails, the run must not start. `schedule_timer` repeats it, because `belay tend` removes a timer that has no run.
     if reboots_this_machine(context, plan) {
         timer::switch_on_for_boot(context.state.path())?;
     }
@@ -70,7 +70,7 @@ pub async fn start_run(context: &Context, prepared: &Prepared, facts: &Facts) ->
     }
     // The reconciliation sends the notifications about scheduled backups, and only when their state changes.
     let recipients = if dir.is_regular_backup() { Vec::new() } else { reachable_recipients().0 };
-    tell_of_begin(&recipients, &plan.id);
+    notify_of_start(&recipients, &plan.id);
     run_to_end(context, &dir, runner, &recipients).await
 }
 
@@ -91,9 +91,9 @@ pub async fn resume_run(context: &Context, plan: &Plan, interrupt: Interrupt, ba
     record_intents(context, plan);
     // K3s may be down, so an invalid notification file must not prevent the run from finishing.
     let (recipients, fault) = reachable_recipients();
-    fault.iter().for_each(|error| {
-        log::warn!("some recipients will not be notified of the result of this run: {}", error.message)
-    });
+    if let Some(error) = &fault {
+        log::warn!("some recipients will not be notified of the result of this run: {}", error.message);
+    }
     run_to_end(context, &dir, runner, &recipients).await
 }
 
@@ -108,7 +108,7 @@ pub async fn read_end(context: &Context, dir: &RunDir) -> Result<Ended, Error> {
 }
 
 async fn run_to_end(context: &Context, dir: &RunDir, runner: Runner, recipients: &[Recipient]) -> Result<Ended, Error> {
-    look_after(context, dir, !recipients.is_empty()).unwrap_or_else(warn_of_no_follow_ups);
+    schedule_timer(context, dir, !recipients.is_empty()).unwrap_or_else(warn_of_no_follow_ups);
     let outcome = runner.run().await;
     dir.tell_audit_trail();
     let exit = match outcome {
@@ -116,8 +116,8 @@ async fn run_to_end(context: &Context, dir: &RunDir, runner: Runner, recipients:
         Err(error) => {
             let error = left_open(dir, error);
             // A reconciliation may hit the same error every 15 minutes, so it sends its own notification, once.
-            if !context.is_in_pass && error.kind != Kind::Reboots {
-                tell_of_error(&context.state, recipients, &dir.id(), &error).await;
+            if !context.is_reconciling && error.kind != Kind::Reboots {
+                notify_of_error(&context.state, recipients, &dir.id(), &error).await;
             }
             return Err(error);
         }
@@ -136,8 +136,8 @@ fn left_open(dir: &RunDir, error: RunError) -> Error {
 }
 
 /// Schedules `belay tend` to run the follow-ups, and to send a notification if the run is interrupted.
-fn look_after(context: &Context, dir: &RunDir, tells_people: bool) -> Result<(), RunError> {
-    const UNTIL_SILENT: Span = Span::seconds(15 * 60);
+fn schedule_timer(context: &Context, dir: &RunDir, has_recipients: bool) -> Result<(), RunError> {
+    const INTERRUPTION_CHECK_DELAY: Span = Span::seconds(15 * 60);
     let plan = dir.plan()?;
     if reboots_this_machine(context, &plan) {
         return timer::switch_on_for_boot(context.state.path());
@@ -147,9 +147,11 @@ fn look_after(context: &Context, dir: &RunDir, tells_people: bool) -> Result<(),
         return Ok(());
     }
     let first = dir.follow_ups()?.and_then(|follow_ups| follow_ups.after.into_iter().min());
-    first
-        .or(tells_people.then_some(UNTIL_SILENT))
-        .map_or(Ok(()), |first| timer::switch_on(context.state.path(), first).map(drop))
+    match first {
+        Some(delay) => timer::switch_on(context.state.path(), delay).map(drop),
+        None if has_recipients => timer::switch_on(context.state.path(), INTERRUPTION_CHECK_DELAY).map(drop),
+        None => Ok(()),
+    }
 }
 
 fn reboots_this_machine(context: &Context, plan: &Plan) -> bool {
@@ -167,9 +169,9 @@ async fn report_end(context: &Context, dir: &RunDir, recipients: &[Recipient], e
         Ok(plan) => gather_facts(context.node_for(Some(&plan)).as_ref()).await.ok().map(|gathered| gathered.facts),
         Err(_) => None,
     };
-    if let Some(seen) = after.as_ref().and_then(|after| count_advisories_after(context, dir, after)) {
+    if let Some(advisories) = after.as_ref().and_then(|after| count_advisories_after(context, dir, after)) {
         // If saving fails, the report uses the count from the plan, and says so.
-        let _ = dir.keep("advisories.json", &seen);
+        let _ = dir.keep("advisories.json", &advisories);
     }
     let report = match report_with(dir, after.as_ref()) {
         Ok(report) => report,
@@ -182,13 +184,17 @@ async fn report_end(context: &Context, dir: &RunDir, recipients: &[Recipient], e
     let saved = save_lost_objects(context, node.as_ref(), &report).await;
     let vanished = Box::pin(save_vanished_objects(context, dir, &report)).await;
     // If saving fails, the report that is being written still includes them.
-    saved.iter().for_each(|saved| drop(dir.keep(SAVED_OBJECTS, saved)));
-    vanished.iter().for_each(|vanished| drop(dir.keep(VANISHED, vanished)));
+    if let Some(saved) = &saved {
+        let _ = dir.keep(SAVED_OBJECTS, saved);
+    }
+    if let Some(vanished) = &vanished {
+        let _ = dir.keep(VANISHED, vanished);
+    }
     let mut report = report.with_saved_objects(saved).with_vanished(vanished);
-    let untold = tell_of_end(&context.state, recipients, &report).await;
-    report.later_notes.extend(keep_notes(dir, untold));
-    let kept = after.map_or(Ok(()), |after| dir.keep("facts-after.json", &after));
-    let page = write_report(context, dir, &report).and_then(|page| kept.map(|()| page)).inspect_err(|error| {
+    let delivery_failures = notify_of_end(&context.state, recipients, &report).await;
+    report.later_notes.extend(save_notes(dir, delivery_failures));
+    let facts_saved = after.map_or(Ok(()), |after| dir.keep("facts-after.json", &after));
+    let page = write_report(context, dir, &report).and_then(|page| facts_saved.map(|()| page)).inspect_err(|error| {
         let next = format!(
             "free up space on the disk or repair it, then write it again: belay report {} --out FILE",
             dir.id()
@@ -205,16 +211,16 @@ pub fn write_report(context: &Context, dir: &RunDir, report: &Report) -> Result<
 
 /// How a run reaches the nodes of its plan. `--node` names another address of the server.
 pub fn hosts(context: &Context, plan: &Plan) -> Hosts {
-    let named = plan.server.name.as_str();
-    let of_several = if plan.servers.is_empty() { std::slice::from_ref(&plan.server) } else { &plan.servers };
+    let plan_server = plan.server.name.as_str();
+    let all_servers = if plan.servers.is_empty() { std::slice::from_ref(&plan.server) } else { &plan.servers };
     let server = |server: &Server| {
-        let other_address = context.node().filter(|_| named == server.name).cloned();
+        let other_address = context.node().filter(|_| plan_server == server.name).cloned();
         ServerNode { name: server.name.clone(), destination: other_address.or_else(|| server.ssh.clone()) }
     };
     let host = |node: &NodePlan| {
         let servers: Vec<ServerNode> =
-            of_several.iter().filter(|server| server.name != node.node()).map(server).collect();
-        let destination = if named == node.node() { context.node_for(Some(node)) } else { node.ssh.clone() };
+            all_servers.iter().filter(|server| server.name != node.node()).map(server).collect();
+        let destination = if plan_server == node.node() { context.node_for(Some(node)) } else { node.ssh.clone() };
         Host { destination, servers, artifact: cached_artifact(context, node), copy: None }
     };
     plan.nodes.iter().map(|node| (node.node().to_owned(), host(node))).collect()

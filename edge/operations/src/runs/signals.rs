@@ -23,8 +23,8 @@ pub fn listen_for_signals_on_clone() -> Interrupt {
     listen("\nThe run was interrupted. The node removes the clone automatically.")
 }
 
-/// `left` is the message after the second Ctrl-C.
-fn listen(left: &'static str) -> Interrupt {
+/// `exit_message` is logged after the second Ctrl-C.
+fn listen(exit_message: &'static str) -> Interrupt {
     use tokio::signal::unix::{SignalKind, signal};
     let interrupt = Interrupt::default();
     let sender = interrupt.clone();
@@ -33,7 +33,7 @@ fn listen(left: &'static str) -> Interrupt {
             return;
         };
         let mut hangup = signal(SignalKind::hangup()).ok();
-        let mut times = 0;
+        let mut interrupt_count = 0;
         loop {
             let hung_up = async {
                 match hangup.as_mut() {
@@ -42,7 +42,7 @@ fn listen(left: &'static str) -> Interrupt {
                 }
             };
             tokio::select! {
-                _ = int.recv() => times += 1,
+                _ = int.recv() => interrupt_count += 1,
                 _ = term.recv() => {
                     // If systemd does not answer, leave the run unfinished. Belay rolls back a healthy version only if the user asks.
                     if belay_runner::shuts_down().await.unwrap_or(true) {
@@ -50,18 +50,18 @@ fn listen(left: &'static str) -> Interrupt {
                         tokio::time::sleep(JOURNAL_GRACE).await;
                         std::process::exit(Exit::Left.code().into());
                     }
-                    times += 1;
+                    interrupt_count += 1;
                 }
                 _ = hung_up => continue,
             }
-            if times == 1 {
+            if interrupt_count == 1 {
                 sender.request_halt();
                 log::info!(
                     "\nStopping: Belay finishes the current step, then rolls back. Press Ctrl-C again to exit now and \
                      leave the run unfinished."
                 );
             } else {
-                log::info!("{}", left);
+                log::info!("{}", exit_message);
                 std::process::exit(Exit::Left.code().into());
             }
         }

@@ -17,15 +17,15 @@ const METRICS: &str = "belay-policy.prom";
 
 /// Sends a notification if the state has changed. Heartbeat monitors are pinged at every reconciliation. Returns whether any
 /// recipient was notified of a change.
-pub async fn tell_of_pass(state: &StateDir, memory: &Memory) -> bool {
+pub async fn notify_of_reconciliation(state: &StateDir, memory: &Memory) -> bool {
     let Some(status) = memory.last_pass.as_ref().map(|pass| &pass.status) else { return false };
     // A run sends its own pings.
     if status.state == State::Running || memory.is_in_short_outage() {
         return false;
     }
     let (mut recipients, _) = reachable_recipients();
-    let is_news = memory.news().is_some();
-    recipients.retain(|recipient| is_news || Recipient::watches_for_silence(recipient));
+    let has_changed = memory.news().is_some();
+    recipients.retain(|recipient| has_changed || Recipient::watches_for_silence(recipient));
     let release = status.release.as_ref().map(|release| format!(", target {release}")).unwrap_or_default();
     let host = belay_journal::this_process().host;
     let message = Message {
@@ -39,7 +39,7 @@ pub async fn tell_of_pass(state: &StateDir, memory: &Memory) -> bool {
     };
     let deliveries = deliver_about(state.path(), Topic::Policy, &recipients, &message).await;
     show_failures(&deliveries);
-    is_news && deliveries.iter().any(|delivery| delivery.error.is_none())
+    has_changed && deliveries.iter().any(|delivery| delivery.error.is_none())
 }
 
 /// The first words of a notification.
@@ -107,10 +107,9 @@ fn metrics_text(status: &PolicyStatus, at: jiff::Timestamp) -> String {
 
 /// The metrics for this cluster's row in a fleet overview. `running` is the oldest release on any node.
 fn cluster_metrics(status: &PolicyStatus, running: Option<&K3sVersion>, history: &History) -> String {
-    let (last, version) = (
-        history.0.iter().rfind(|run| !run.is_regular).or(history.0.last()),
-        running.map(ToString::to_string).unwrap_or_default(),
-    );
+    // Scheduled backups are frequent, so they are shown only if there is no other run.
+    let last = history.0.iter().rfind(|run| !run.is_regular).or(history.0.last());
+    let version = running.map(ToString::to_string).unwrap_or_default();
     let (run, result) = last.map_or(("", ""), |run| (&run.id, run.end.map_or("open", ClusterEnd::name)));
     let labels =
         format!("{{version=\"{version}\",policy=\"{}\",run=\"{run}\",result=\"{result}\"}} 1", state_name(status));
@@ -129,7 +128,7 @@ fn cluster_metrics(status: &PolicyStatus, running: Option<&K3sVersion>, history:
     gauges.into_iter().flatten().collect()
 }
 
-fn backup_metrics(last_good: Option<jiff::Timestamp>, regular: Option<&BackupMemory>) -> String {
+fn backup_metrics(last_good: Option<jiff::Timestamp>, scheduled: Option<&BackupMemory>) -> String {
     let gauges = [
         (
             "belay_cluster_last_backup_timestamp_seconds",
@@ -139,12 +138,12 @@ fn backup_metrics(last_good: Option<jiff::Timestamp>, regular: Option<&BackupMem
         (
             "belay_backup_failed",
             "Whether the last scheduled backup or its upload failed (1) or not (0).",
-            regular.map(|it| (it.failure.is_some() || it.upload_failure.is_some()).into()),
+            scheduled.map(|it| (it.failure.is_some() || it.upload_failure.is_some()).into()),
         ),
         (
             "belay_backup_overdue_timestamp_seconds",
             "Unix time after which the next scheduled backup is overdue.",
-            regular.map(|it| it.overdue_at().as_second()),
+            scheduled.map(|it| it.overdue_at().as_second()),
         ),
     ];
     gauges.into_iter().filter_map(|(name, help, value)| Some(gauge(name, help, format!(" {}", value?)))).collect()

@@ -30,17 +30,20 @@ use crate::runs::since::{has_committed, nodes_of};
 /// Takes the scheduled backup if it is due. Returns the policy, if it can be read.
 pub async fn back_up_if_due(context: &Context, memory: &mut Memory) -> Result<Option<UpgradePolicy>, Error> {
     let Ok(policy) = Source::read().await.and_then(|source| source.valid_policy(context)) else { return Ok(None) };
-    let (clock, before) = (Clock::of_this_machine(), memory.backups.take());
-    let Some(wanted) = policy.backups else { return Ok(Some(policy)) };
+    let clock = Clock::of_this_machine();
+    let before = memory.backups.take();
+    let Some(schedule) = policy.backups else { return Ok(Some(policy)) };
     let now = clock.wall();
     let mut state = BackupMemory {
-        every: wanted.every,
+        every: schedule.every,
         upload_failure: upload_failure(),
         ..before.unwrap_or(BackupMemory { since: now, ..BackupMemory::default() })
     };
-    if let Some(plan) = state.attempt.and_then(|began| resumed_backup(context, began)) {
+    if let Some(plan) = state.attempt.and_then(|started_at| resumed_backup(context, started_at)) {
         state.last = state.attempt.take();
-        state.failure.take_if(|_| plan.backup_to == policy.backup_to);
+        if plan.backup_to == policy.backup_to {
+            state.failure = None;
+        }
     }
     // Check the share last, because accessing it may spin up its disk.
     let may_begin =
@@ -50,19 +53,20 @@ pub async fn back_up_if_due(context: &Context, memory: &mut Memory) -> Result<Op
         let is_slow = state.is_due(now, false) && !share::answers_at_once(Path::new(to));
         if is_slow { Ok(to) } else { ensure_mounted(Path::new(to)).map(|()| to) }
     };
-    let share = policy.backup_to.as_deref().filter(|_| may_begin).map(check_share).transpose();
+    let share = if may_begin { policy.backup_to.as_deref().map(check_share).transpose() } else { Ok(None) };
     if may_begin && state.is_due(now, share.is_ok()) {
         // Record the attempt first, so that a backup that crashes the machine is not repeated after every boot.
         state.attempt = Some(now);
         memory.backups = Some(state.clone());
         let _ = context.state.auto().keep_memory(memory);
-        let taken = back_up(context, share.as_ref().ok().copied().flatten()).await;
-        if taken.is_ok() {
-            (state.last, state.attempt) = (Some(now), None);
+        let backup_result = back_up(context, share.as_ref().ok().copied().flatten()).await;
+        if backup_result.is_ok() {
+            state.last = Some(now);
+            state.attempt = None;
         } else if has_verified_backup(context, now) {
             state.last = Some(now);
         }
-        state.failure = match taken.and(share) {
+        state.failure = match backup_result.and(share) {
             Err(error) if error.exit() == Exit::Left => return Err(error),
             result => {
                 result.err().map(|error| error.hints.iter().fold(error.message, |all, hint| format!("{all}; {hint}")))
@@ -73,19 +77,19 @@ pub async fn back_up_if_due(context: &Context, memory: &mut Memory) -> Result<Op
     Ok(Some(policy))
 }
 
-/// The plan of the attempt that started at `began`, if a later reconciliation completed it successfully.
-fn resumed_backup(context: &Context, began: jiff::Timestamp) -> Option<belay_plan::NodePlan> {
+/// The plan of the attempt that started at `started_at`, if a later reconciliation completed it successfully.
+fn resumed_backup(context: &Context, started_at: jiff::Timestamp) -> Option<belay_plan::NodePlan> {
     let run = context.state.runs().ok()?.into_iter().rfind(RunDir::is_regular_backup)?;
-    run.first_node_plan()
-        .ok()
-        .filter(|_| has_committed(&run) && run.replayed().is_ok_and(|(_, ended)| ended >= Some(began)))
+    let plan = run.first_node_plan().ok()?;
+    let is_completed = has_committed(&run) && run.replayed().is_ok_and(|(_, ended)| ended >= Some(started_at));
+    is_completed.then_some(plan)
 }
 
-/// Whether the attempt that started at `began` left a verified backup on the node, although copying it failed.
-fn has_verified_backup(context: &Context, began: jiff::Timestamp) -> bool {
+/// Whether the attempt that started at `started_at` left a verified backup on the node, although copying it failed.
+fn has_verified_backup(context: &Context, started_at: jiff::Timestamp) -> bool {
     let run = context.state.runs().ok().and_then(|runs| runs.into_iter().rfind(RunDir::is_regular_backup));
     run.and_then(|run| run.replayed().ok()).is_some_and(|(states, ended)| {
-        ended >= Some(began)
+        ended >= Some(started_at)
             && states.iter().any(|(node, state)| matches!(state.proof::<ProveBackup>(node), Ok(Some(_))))
     })
 }
@@ -103,8 +107,9 @@ async fn back_up(context: &Context, to: Option<&str>) -> Result<(), Error> {
     let ended = carry_out(context, prepare(context, &request, Mode::Yes).await?).await?;
     // The node's metrics describe its last run, and this backup must not clear the alert about an upgrade.
     if let Ok(plan) = context.state.find(None).and_then(|run| run.plan()) {
-        let own: Vec<_> = nodes_of(context, &plan).into_iter().filter(|node| node.destination.is_none()).collect();
-        publish_worse(&plan.id, &own, None).await;
+        let local_nodes: Vec<_> =
+            nodes_of(context, &plan).into_iter().filter(|node| node.destination.is_none()).collect();
+        publish_worse(&plan.id, &local_nodes, None).await;
     }
     if ended.exit == Exit::Done {
         return Ok(());
@@ -120,12 +125,15 @@ async fn back_up(context: &Context, to: Option<&str>) -> Result<(), Error> {
 }
 
 /// Sends one notification when scheduled backups fail or are overdue, and one when they recover.
-pub async fn tell_of_backups(context: &Context, memory: &mut Memory) {
+pub async fn notify_of_backups(context: &Context, memory: &mut Memory) {
     let trouble = memory.backups.as_ref().and_then(|it| it.trouble(Clock::of_this_machine().wall()));
     // On a full disk, every reconciliation would repeat this notification. The reconciliation reports the full disk itself.
-    let is_news = memory.backups.as_ref().is_some_and(|it| it.is_told != trouble.is_some())
+    let should_notify = memory.backups.as_ref().is_some_and(|it| it.is_told != trouble.is_some())
         && context.state.auto().keep_memory(memory).is_ok();
-    let Some(state) = memory.backups.as_mut().filter(|_| is_news) else { return };
+    if !should_notify {
+        return;
+    }
+    let Some(state) = memory.backups.as_mut() else { return };
     let host = belay_journal::this_process().host;
     let message = Message {
         event: "backup",
@@ -197,17 +205,17 @@ pub struct BackupState {
 }
 
 pub async fn read_backup_state() -> BackupState {
-    let present = async { Ok::<_, Error>(open_api("this node", None).await?.1.cluster_id().await?) }.await;
+    let running_cluster_id = async { Ok::<_, Error>(open_api("this node", None).await?.1.cluster_id().await?) }.await;
     let copies = async { crate::logins::link::open_link(None).await?.restorables().await }.await;
     let backups = match copies {
         Ok(copies) => Restorable::backups_among(&copies),
         Err(error) => return BackupState { last_good: None, is_of_earlier_cluster: Err(error.into()) },
     };
     let choice = choose_backups(&backups, Retention::All);
-    let earlier = choice.of_earlier_cluster(present.as_deref().unwrap_or_default());
+    let earlier = choice.of_earlier_cluster(running_cluster_id.as_deref().unwrap_or_default());
     BackupState {
         last_good: earlier.or(choice.good.first().copied()).cloned(),
-        is_of_earlier_cluster: if earlier.is_some() { Ok(true) } else { present.map(|_| false) },
+        is_of_earlier_cluster: if earlier.is_some() { Ok(true) } else { running_cluster_id.map(|_| false) },
     }
 }
 

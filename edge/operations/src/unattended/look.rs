@@ -33,15 +33,17 @@ impl Observation {
     }
 }
 
-pub async fn look(context: &Context, memory: &mut Memory) -> Observation {
+/// Reads the policy and the state of the cluster, and decides what is due. An error becomes the status of the decision.
+pub async fn observe(context: &Context, memory: &mut Memory) -> Observation {
     let source = Source::read().await;
     let generation = source.as_ref().ok().and_then(Source::generation);
     let BackupState { last_good, is_of_earlier_cluster } = Box::pin(read_backup_state()).await;
-    let earlier = is_of_earlier_cluster.map(|is_earlier| last_good.as_ref().filter(|_| is_earlier));
-    let (decision, situation) = find(context, source, earlier, memory).await.unwrap_or_else(|error| {
-        let state = if error.kind == Kind::Usage { State::Invalid } else { State::NoAnswer };
-        (Decision::Rest(status_of_error(state, error)), None)
-    });
+    let other_cluster_backup = is_of_earlier_cluster.map(|is_earlier| last_good.as_ref().filter(|_| is_earlier));
+    let (decision, situation) =
+        read_and_decide(context, source, other_cluster_backup, memory).await.unwrap_or_else(|error| {
+            let state = if error.kind == Kind::Usage { State::Invalid } else { State::NoAnswer };
+            (Decision::Rest(status_of_error(state, error)), None)
+        });
     Observation { decision, generation, situation, backed_up: last_good.map(|backup| backup.taken_at) }
 }
 
@@ -49,10 +51,11 @@ pub fn status_of_error(state: State, error: Error) -> PolicyStatus {
     PolicyStatus { next: error.hints, ..PolicyStatus::new(state, error.message).with_code(error.code) }
 }
 
-async fn find(
+/// `other_cluster_backup` is the last good backup, if it is of another cluster than the running one.
+async fn read_and_decide(
     context: &Context,
     source: Result<Source, Error>,
-    earlier: Result<Option<&KnownBackup>, Error>,
+    other_cluster_backup: Result<Option<&KnownBackup>, Error>,
     memory: &mut Memory,
 ) -> Result<(Decision, Option<Situation>), Error> {
     let history = read_history(context)?;
@@ -60,8 +63,8 @@ async fn find(
         return Ok((Decision::Rest(status_of_unfinished(context, run)), None));
     }
     // A policy that is stored as an object is lost with its cluster, so check this before the policy.
-    if let Ok(Some(earlier)) = earlier {
-        return Ok((Decision::Rest(status_of_another_cluster(earlier)), None));
+    if let Ok(Some(other_cluster_backup)) = other_cluster_backup {
+        return Ok((Decision::Rest(status_of_another_cluster(other_cluster_backup)), None));
     }
     let mut policy = source?.valid_policy(context)?;
     let has_approvers = std::path::Path::new(belay_node::APPROVERS).exists();
@@ -80,8 +83,9 @@ async fn find(
             "this machine has just booted, and its clock is not synchronised yet",
         ));
     }
-    let (running, auto) = (running_releases(&policy.without).await?, context.state.auto());
-    earlier.map_err(|error| {
+    let running = running_releases(&policy.without).await?;
+    let auto = context.state.auto();
+    other_cluster_backup.map_err(|error| {
         Error::refused(
             error.code,
             format!("Belay could not verify that the running cluster is the one that was backed up: {}", error.message),
@@ -90,7 +94,7 @@ async fn find(
     let proposed_plan =
         memory.proposal.as_ref().map(|proposal| auto.plan_path(&proposal.id)).filter(|file| file.exists());
     let channel = match policy.follows_file() {
-        true => Some(followed_file().await?),
+        true => Some(read_followed_channel_file().await?),
         false => None,
     };
     let release = match channel.as_ref().zip(running.first()) {
@@ -108,7 +112,7 @@ async fn find(
         release,
         channel,
         switch: auto.switch().map_err(|error| Error::usage(error).with_hint("write it again: belay auto enable"))?,
-        approval: auto.approval().filter(|approval| !is_spent(context, approval)),
+        approval: auto.approval().filter(|approval| !is_expired_or_used(context, approval)),
         proposed_plan: proposed_plan.map(|file| file.display().to_string()),
         now: Clock::of_this_machine().wall(),
         policy,
@@ -119,7 +123,7 @@ async fn find(
 }
 
 /// A signed approval expires, and is valid for one run. Users must learn that a new one is needed before the window opens.
-fn is_spent(context: &Context, approval: &Approval) -> bool {
+fn is_expired_or_used(context: &Context, approval: &Approval) -> bool {
     let Some(signed) = approval.signed.as_deref() else { return false };
     let has_expired = !SignedApproval::read(signed).is_ok_and(|it| it.terms.until > Clock::of_this_machine().wall());
     let of_last_run = context.state.find(None).ok().and_then(|run| run.allowance().ok()??.approval);
@@ -127,11 +131,11 @@ fn is_spent(context: &Context, approval: &Approval) -> bool {
 }
 
 /// A missing or damaged file is reported immediately, like an invalid policy. An unresponsive server is tolerated for some hours.
-async fn followed_file() -> Result<ChannelFile, Error> {
+async fn read_followed_channel_file() -> Result<ChannelFile, Error> {
     let hint = "check BELAY_CHANNEL_FILE in /etc/default/belay, and the job that delivers the file";
-    let place = std::env::var("BELAY_CHANNEL_FILE")
+    let location = std::env::var("BELAY_CHANNEL_FILE")
         .map_err(|_| Error::usage("`channel: file` needs the location of the channel file").with_hint(hint))?;
-    read_channel_file(&place).await.map_err(|error| match error {
+    read_channel_file(&location).await.map_err(|error| match error {
         ChannelFileError::Unanswered(_) => Error::refused(ErrorCode::DownloadFailed, error).with_hint(hint),
         ChannelFileError::Wrong(_) => Error::usage(error).with_hint(hint),
     })

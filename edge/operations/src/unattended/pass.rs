@@ -11,14 +11,14 @@ use belay_policy::{
 };
 use belay_runner::{AutoDir, Clock, StateDir};
 
-use super::announce::{tell_of_pass, with_fault_of_notify_file, write_metrics, write_status};
-use super::backups::{back_up_if_due, clean_up_if_due, tell_of_backups};
+use super::announce::{notify_of_reconciliation, with_fault_of_notify_file, write_metrics, write_status};
+use super::backups::{back_up_if_due, clean_up_if_due, notify_of_backups};
 use super::hop::{download_next_hop, prepare_next_hop, prepare_rehearsed_hop, status_of_refusal};
-use super::look::{Observation, look, status_of_error};
+use super::look::{Observation, observe, status_of_error};
 use super::newer_plan::with_newer_plan;
 use super::open_run::finish_open_run;
 use super::publish::publish;
-use super::reboot::{ensure_reboot_went_well, prepare_reboot, status_of_failed_reboot};
+use super::reboot::{ensure_reboot_succeeded, prepare_reboot, status_of_failed_reboot};
 use super::stall::report_stuck_pass;
 use crate::admission::approval::ensure_approved;
 use crate::context::Context;
@@ -27,16 +27,18 @@ use crate::error::{Error, Kind};
 use crate::exit::Exit;
 use crate::operation::carry_out;
 use crate::prepared::Prepared;
-use crate::readers::report::is_end_told;
+use crate::readers::report::is_end_notified;
 use crate::request::Mode;
 
-const WITHOUT_DISK: &str = "/run/belay-policy";
+const FALLBACK_STATE_DIR: &str = "/run/belay-policy";
 
+/// One reconciliation in progress.
 struct Pass<'a> {
     context: &'a Context,
     mode: Mode,
+    /// The state that is saved from one reconciliation to the next.
     memory: Memory,
-    /// The generation of the policy object when it was last read.
+    /// The `metadata.generation` of the UpgradePolicy object when it was last read.
     generation: Option<i64>,
     situation: Option<Situation>,
     backed_up: Option<jiff::Timestamp>,
@@ -63,25 +65,26 @@ pub async fn make_pass(context: &Context, mode: Mode) -> Result<(PolicyStatus, E
     };
     let (status, exit) = match Box::pin(pass.work()).await {
         Ok(status) => {
-            pass.note_what_its_run_told(&status);
+            pass.skip_duplicate_notification(&status);
             let exit = pass.exit.unwrap_or_else(|| exit_of(&status));
             (status, exit)
         }
         Err(error) if error.exit() == Exit::Left => return Err(error),
         Err(error) => {
             // Read the policy again, so that the error also reaches the status of its object.
-            pass.look().await;
+            pass.observe().await;
             (status_of_error(State::NeedsHuman, error), Exit::NeedsHuman)
         }
     };
     let status = with_fault_of_notify_file(pass.publish(status).await);
     let Err(error) = pass.announce(&status, &auto).await else {
         // Clear the fallback state, so that the next disk failure also triggers a notification.
-        let _ = belay_journal::durable::remove_tree(WITHOUT_DISK.as_ref());
+        let _ = belay_journal::durable::remove_tree(FALLBACK_STATE_DIR.as_ref());
         return Ok((with_trouble_of_backups(status, &pass.memory), exit));
     };
     // The disk is full or read-only. Keep the state in `/run`, so that users are notified exactly once.
-    let (status, in_memory) = (status_of_error(State::NeedsHuman, error), StateDir::new(WITHOUT_DISK).auto());
+    let status = status_of_error(State::NeedsHuman, error);
+    let in_memory = StateDir::new(FALLBACK_STATE_DIR).auto();
     pass.memory = in_memory.memory();
     pass.announce(&status, &in_memory).await?;
     Ok((status, Exit::NeedsHuman))
@@ -91,26 +94,27 @@ pub async fn make_pass(context: &Context, mode: Mode) -> Result<(PolicyStatus, E
 pub async fn foresee_pass(context: &Context, with_plan: bool) -> (PolicyStatus, Exit) {
     let context = &context.for_pass();
     let mut memory = context.state.auto().memory();
-    let seen = Box::pin(look(context, &mut memory)).await;
-    let situation = seen.situation.clone();
-    let status = match &seen.decision {
+    let observation = Box::pin(observe(context, &mut memory)).await;
+    let situation = observation.situation.clone();
+    let status = match &observation.decision {
         Decision::Work(work) if with_plan => match prepare_next_hop(context, work).await {
             ControlFlow::Break(status) => status,
             ControlFlow::Continue(prepared) => {
                 context.screen.show_plan(&prepared);
                 memory.refusal = None;
                 memory.proposal.take_if(|proposal| !proposal.covers(&prepared.plan));
-                Box::pin(look(context, &mut memory)).await.status(&memory)
+                Box::pin(observe(context, &mut memory)).await.status(&memory)
             }
         },
         _ => {
-            if let Some(situation) = seen.situation.as_ref().filter(|it| with_plan && it.may_reboot().is_some()) {
+            if let Some(situation) = observation.situation.as_ref().filter(|it| with_plan && it.may_reboot().is_some())
+            {
                 match prepare_reboot(context, situation).await {
                     Ok(prepared) => context.screen.show_plan(&prepared),
                     Err(error) => log::info!("{}", error.message),
                 }
             }
-            seen.status(&memory)
+            observation.status(&memory)
         }
     };
     let status = with_newer_plan(with_troubles_of_enrolment(context, status), situation.as_ref(), &memory).await;
@@ -123,7 +127,7 @@ impl Pass<'_> {
     async fn work(&mut self) -> Result<PolicyStatus, Error> {
         self.exit = finish_open_run(self.context).await?;
         let policy = Box::pin(back_up_if_due(self.context, &mut self.memory)).await?;
-        tell_of_backups(self.context, &mut self.memory).await;
+        notify_of_backups(self.context, &mut self.memory).await;
         let status = with_troubles_of_enrolment(self.context, Box::pin(self.upgrade_or_reboot()).await?);
         if let Some(policy) = policy {
             Box::pin(clean_up_if_due(self.context, &policy, &mut self.memory)).await;
@@ -132,30 +136,31 @@ impl Pass<'_> {
     }
 
     async fn upgrade_or_reboot(&mut self) -> Result<PolicyStatus, Error> {
-        let mut seen = self.look().await;
-        if let Some(situation) = &seen.situation {
-            let is_due = matches!(&seen.decision, Decision::Work(work) if work.permission.is_some())
+        let mut observation = self.observe().await;
+        if let Some(situation) = &observation.situation {
+            let is_due = matches!(&observation.decision, Decision::Work(work) if work.permission.is_some())
                 || self.memory.is_reboot_due(situation);
             match Box::pin(keep_enrolled(self.context, &situation.policy.without, is_due)).await {
+                // There is a new problem. Forget the last notification, so that the status is sent again.
                 Ok(true) => self.memory.told = None,
                 Ok(false) => {}
                 // The plan names each node that Belay cannot reach for this reason.
                 Err(error) => log::warn!("the node enrolment could not be reconciled: {}", error.message),
             }
         }
-        if let Decision::Later(_, work) = &seen.decision
+        if let Decision::Later(_, work) = &observation.decision
             && Box::pin(self.download_early(work)).await
         {
-            seen = self.look().await;
+            observation = self.observe().await;
         }
-        if let Decision::Later(_, work) = &seen.decision
+        if let Decision::Later(_, work) = &observation.decision
             && Box::pin(self.rehearse_early(work)).await
         {
-            seen = self.look().await;
+            observation = self.observe().await;
         }
         let is_just_refused =
             self.memory.refusal.as_ref().is_some_and(|it| it.is_fresh(Clock::of_this_machine().wall()));
-        if let Decision::Work(work) = &seen.decision
+        if let Decision::Work(work) = &observation.decision
             && (work.permission.is_some() || !is_just_refused)
         {
             self.memory.refusal = None;
@@ -167,44 +172,42 @@ impl Pass<'_> {
                     return Ok(status);
                 }
             }
-            seen = self.look().await;
+            observation = self.observe().await;
         }
-        if let Some(situation) = seen.situation.as_ref().filter(|it| self.memory.is_reboot_due(it)) {
+        if let Some(situation) = observation.situation.as_ref().filter(|it| self.memory.is_reboot_due(it)) {
             let failure = match Box::pin(self.reboot(situation)).await {
                 Err(error) if error.leaves_run_open() => return Err(error),
                 Err(error) if error.kind != Kind::NothingToDo => Some(status_of_failed_reboot(error)),
                 _ => None,
             };
             self.memory.reboot = Some(RebootAttempt { at: situation.now, failure });
-            seen = self.look().await;
+            observation = self.observe().await;
         }
-        Ok(seen.status(&self.memory))
+        Ok(observation.status(&self.memory))
     }
 
     async fn reboot(&mut self, situation: &Situation) -> Result<(), Error> {
         let prepared = prepare_reboot(self.context, situation).await?;
         // Planning takes time. Meanwhile the window may have closed, or a user may have paused or changed the policy.
-        let now = self.look().await.situation.filter(|now| now.policy == situation.policy && now.switch.enabled);
+        let now = self.observe().await.situation.filter(|now| now.policy == situation.policy && now.switch.enabled);
         let Some(permission) = now.and_then(|now| now.may_reboot()) else { return Ok(()) };
         let id = prepared.plan.id.clone();
         // This machine may reboot before the reconciliation ends.
         self.memory.reboot = Some(RebootAttempt { at: situation.now, failure: None });
         self.run(situation, permission, prepared).await?;
-        ensure_reboot_went_well(self.context, &id)
+        ensure_reboot_succeeded(self.context, &id)
     }
 
     /// Rehearses before the maintenance window, so that users learn of a failure during the day and the window is not used up.
     /// Returns whether it made an attempt.
     async fn rehearse_early(&mut self, work: &Work) -> bool {
         let Situation { policy, release, running, .. } = &work.situation;
-        let (this, has_release) = (
-            Some((release.clone(), running.clone())),
-            self.memory.download.as_ref().is_some_and(|it| it.got.is_some()),
-        );
-        if !policy.rehearse || !has_release || self.memory.rehearsed == this {
+        let attempt = Some((release.clone(), running.clone()));
+        let has_release = self.memory.download.as_ref().is_some_and(|it| it.got.is_some());
+        if !policy.rehearse || !has_release || self.memory.rehearsed == attempt {
             return false;
         }
-        self.memory.rehearsed = this;
+        self.memory.rehearsed = attempt;
         if let ControlFlow::Break(status) = prepare_rehearsed_hop(self.context, work, &mut self.memory).await {
             self.memory.refusal =
                 Some(Refusal { at: Clock::of_this_machine().wall(), options: work.options.clone(), status });
@@ -254,7 +257,7 @@ impl Pass<'_> {
             return Ok(ControlFlow::Continue(()));
         }
         // The download may have taken hours. Meanwhile the window may have closed, or a user may have paused or changed the policy.
-        let permission = match self.look().await.decision {
+        let permission = match self.observe().await.decision {
             Decision::Work(now)
                 if (&now.options, &now.situation.running) == (&work.options, &work.situation.running)
                     && auto.wants_passes() =>
@@ -281,12 +284,12 @@ impl Pass<'_> {
             screen.count_down(&prepared);
         }
         screen.announce(&prepared);
-        let does = if plan.goal() == Goal::Reboot {
+        let activity = if plan.goal() == Goal::Reboot {
             "is rebooting nodes".to_owned()
         } else {
             format!("is upgrading to {}", plan.to)
         };
-        let running = PolicyStatus::new(State::Running, format!("run {} {does}", plan.id));
+        let running = PolicyStatus::new(State::Running, format!("run {} {activity}", plan.id));
         let running = PolicyStatus { run: Some(plan.id.clone()), ..running.about(&situation.release) };
         self.announce(&running, &self.context.state.auto()).await?;
         let boot = Clock::of_this_machine().boot_id().to_owned();
@@ -301,21 +304,23 @@ impl Pass<'_> {
         Ok(())
     }
 
-    async fn look(&mut self) -> Observation {
-        let seen = Box::pin(look(self.context, &mut self.memory)).await;
-        (self.generation, self.situation, self.backed_up) = (seen.generation, seen.situation.clone(), seen.backed_up);
-        seen
+    async fn observe(&mut self) -> Observation {
+        let observation = Box::pin(observe(self.context, &mut self.memory)).await;
+        self.generation = observation.generation;
+        self.situation = observation.situation.clone();
+        self.backed_up = observation.backed_up;
+        observation
     }
 
     /// A run sends its own notification when it ends. The status needs another one only if it adds information, such as the next
     /// start time, or if the run's notification was lost.
-    fn note_what_its_run_told(&mut self, status: &PolicyStatus) {
+    fn skip_duplicate_notification(&mut self, status: &PolicyStatus) {
         if self.exit.is_some() {
             let follows_from_end = matches!(status.state, State::UpToDate | State::WentBack | State::NeedsHuman);
-            let is_told = follows_from_end
+            let is_notified = follows_from_end
                 && status.newer_plan.is_none()
-                && self.context.state.find(None).is_ok_and(|run| is_end_told(&run));
-            self.memory.told = is_told.then(|| status.clone());
+                && self.context.state.find(None).is_ok_and(|run| is_end_notified(&run));
+            self.memory.told = is_notified.then(|| status.clone());
         }
     }
 
@@ -330,7 +335,7 @@ impl Pass<'_> {
             self.situation.as_ref().and_then(|it| it.running.first()),
             self.backed_up,
         );
-        if tell_of_pass(&self.context.state, &self.memory).await {
+        if notify_of_reconciliation(&self.context.state, &self.memory).await {
             self.memory.told = Some(status.clone());
             dir.keep_memory(&self.memory)?;
         }

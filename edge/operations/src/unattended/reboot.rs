@@ -28,7 +28,7 @@ pub async fn prepare_reboot(context: &Context, situation: &Situation) -> Result<
 }
 
 /// A maintenance window that has closed does not count as a failure.
-pub fn ensure_reboot_went_well(context: &Context, id: &str) -> Result<(), Error> {
+pub fn ensure_reboot_succeeded(context: &Context, id: &str) -> Result<(), Error> {
     match read_history(context)?.0.into_iter().find(|run| run.id == id).and_then(|run| run.code.zip(run.failure)) {
         Some((code, why)) => Err(Error::refused(code, format!("run {id} failed ({why})"))
             .with_hint(format!("see details: belay report {id}"))),

@@ -14,25 +14,29 @@ use crate::plan_inputs::backup_place::ensure_mounted;
 use crate::request::{Checks, FOLLOW_UPS, Nodes, SOAK, Source, TrustSources, Upgrade};
 
 pub fn upgrade_of_policy(policy: &UpgradePolicy, to: &K3sVersion) -> Result<Upgrade, Error> {
-    policy.backup_to.iter().filter(|_| policy.backups.is_some()).try_for_each(|to| ensure_mounted(to.as_ref()))?;
-    let usual = upgrade_by_settings(to, &|name| std::env::var(name).ok())?;
+    if policy.backups.is_some()
+        && let Some(directory) = &policy.backup_to
+    {
+        ensure_mounted(directory.as_ref())?;
+    }
+    let defaults = upgrade_by_settings(to, &|name| std::env::var(name).ok())?;
     Ok(Upgrade {
-        soak: policy.soak.unwrap_or(usual.soak),
+        soak: policy.soak.unwrap_or(defaults.soak),
         way_back: policy.rollback_mode,
         drain: policy.drain,
         restart: policy.restart.clone(),
         canaries: policy.canaries.clone(),
-        at_once: policy.at_once.unwrap_or(usual.at_once),
-        nodes: Nodes { without: policy.without.clone(), ..usual.nodes },
+        at_once: policy.at_once.unwrap_or(defaults.at_once),
+        nodes: Nodes { without: policy.without.clone(), ..defaults.nodes },
         backup_to: policy.backup_to.as_ref().map(Into::into),
         accept: policy.accepted_on(today()).map(|(_, entry)| entry.clone()).collect(),
-        ..usual
+        ..defaults
     })
 }
 
 /// One upgrade, with the settings from `/etc/default/belay`, which `setting` looks up.
 pub fn upgrade_by_settings(to: &K3sVersion, setting: &dyn Fn(&str) -> Option<String>) -> Result<Upgrade, Error> {
-    let text = |name, usual: &str| setting(name).unwrap_or_else(|| usual.to_owned());
+    let text = |name, default: &str| setting(name).unwrap_or_else(|| default.to_owned());
     let is_on = |name| match text(name, "no").to_lowercase().as_str() {
         "y" | "yes" | "t" | "true" | "on" | "1" => Ok(true),
         "n" | "no" | "f" | "false" | "off" | "0" => Ok(false),

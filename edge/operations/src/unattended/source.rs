@@ -17,10 +17,10 @@ const MANUAL: &str = "docs/manual/policy.md has an example and all keys";
 /// A policy as the user wrote it, and where it is stored.
 pub struct Source {
     pub spec: PolicySpec,
-    place: Place,
+    location: PolicyLocation,
 }
 
-enum Place {
+enum PolicyLocation {
     File { path: PathBuf, text: String },
     Object { generation: i64 },
 }
@@ -40,7 +40,7 @@ impl Source {
         let text = read_given(path, "the policy", MANUAL).map_err(Error::into_usage)?;
         ensure_only_owner_writes(path, "when Belay stops K3s")?;
         let spec = read_policy_file(&text).map_err(|error| Error::usage(error).with_file(path).with_hint(MANUAL))?;
-        Ok(Self { spec, place: Place::File { path: path.to_owned(), text } })
+        Ok(Self { spec, location: PolicyLocation::File { path: path.to_owned(), text } })
     }
 
     async fn read_object() -> Result<Self, Error> {
@@ -54,7 +54,9 @@ impl Source {
         let (_link, api) =
             open_api("this node", None).await.map_err(|error| unanswered(error.code(), error.to_string()))?;
         match api.policy_object().await {
-            Ok(Some(object)) => Ok(Self { spec: object.spec, place: Place::Object { generation: object.generation } }),
+            Ok(Some(object)) => {
+                Ok(Self { spec: object.spec, location: PolicyLocation::Object { generation: object.generation } })
+            }
             Ok(None) => Err(Error::usage(format!(
                 "there is no policy: neither {USUAL_FILE} nor the object UpgradePolicy/default"
             ))
@@ -65,17 +67,17 @@ impl Source {
     }
 
     pub fn name(&self) -> String {
-        match &self.place {
-            Place::File { path, .. } => path.display().to_string(),
-            Place::Object { .. } => "UpgradePolicy/default".to_owned(),
+        match &self.location {
+            PolicyLocation::File { path, .. } => path.display().to_string(),
+            PolicyLocation::Object { .. } => "UpgradePolicy/default".to_owned(),
         }
     }
 
-    /// The generation of the object; `None` for a file.
+    /// The `metadata.generation` of the UpgradePolicy object; `None` for a file.
     pub const fn generation(&self) -> Option<i64> {
-        match self.place {
-            Place::Object { generation } => Some(generation),
-            Place::File { .. } => None,
+        match self.location {
+            PolicyLocation::Object { generation } => Some(generation),
+            PolicyLocation::File { .. } => None,
         }
     }
 
@@ -89,9 +91,9 @@ impl Source {
     }
 
     fn refusal(&self, wrong: &WrongField) -> Error {
-        let line = match &self.place {
-            Place::File { text, .. } => format!("line {}: ", line_of(text, wrong.field)),
-            Place::Object { .. } => String::new(),
+        let line = match &self.location {
+            PolicyLocation::File { text, .. } => format!("line {}: ", line_of(text, wrong.field)),
+            PolicyLocation::Object { .. } => String::new(),
         };
         Error::usage(format!("{}: {line}{wrong}", self.name())).with_hint(MANUAL)
     }

@@ -105,12 +105,12 @@ impl Watchdog {
 /// Returns the progress that has stayed the same for too long, or `None` when `wait` returns false. It uses the monotonic clock,
 /// because time synchronization may move the wall clock by days after a boot.
 fn watch(mut read: impl FnMut() -> Option<Progress>, mut wait: impl FnMut() -> bool) -> Option<Progress> {
-    let (mut last, mut changed) = (None, Instant::now());
+    let (mut last, mut changed_at) = (None, Instant::now());
     while wait() {
         let now = read();
         if now != last {
-            (last, changed) = (now, Instant::now());
-        } else if now.is_some_and(|it| changed.elapsed() >= it.limit) {
+            (last, changed_at) = (now, Instant::now());
+        } else if now.is_some_and(|it| changed_at.elapsed() >= it.limit) {
             return now;
         }
     }

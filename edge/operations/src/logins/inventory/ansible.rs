@@ -23,7 +23,7 @@ const NOT_FOUND: i32 = 127;
 const MARK: &str = "belay-login:";
 
 /// A command with a timeout. Password prompts are disabled, because Ansible would wait at them until the timeout.
-fn bounded() -> Command {
+fn command_with_timeout() -> Command {
     let mut command = Command::new("timeout");
     let questions = ["ANSIBLE_ASK_PASS", "ANSIBLE_BECOME_ASK_PASS", "ANSIBLE_ASK_VAULT_PASS"];
     command.arg(SECONDS).envs(questions.map(|name| (name, "false"))).stdin(Stdio::null());
@@ -32,7 +32,7 @@ fn bounded() -> Command {
 
 /// The hosts with the variables that Ansible assigns to them. The error is a clause that explains why the query failed.
 pub fn ask(inventory: &Path) -> Result<Groups, String> {
-    let mut command = bounded();
+    let mut command = command_with_timeout();
     command.args(["ansible-inventory", "--list", "--inventory"]);
     // Without this setting, Ansible only warns and lists no hosts.
     command.env("ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED", "true");
@@ -51,20 +51,23 @@ pub fn ask(inventory: &Path) -> Result<Groups, String> {
 /// `ansible-inventory` prints templates unrendered. The `debug` module renders them without logging in to any host. If that
 /// fails, the template is kept, and the login to its host reports it.
 pub fn fill_in_templates(inventory: &Path, hosts: &mut [Host]) {
-    let is_open = |value: &str| is_template(value) || is_encrypted(value);
-    let open = hosts.iter().flat_map(|host| &host.variables).filter(|(_, value)| is_open(value));
-    let names: BTreeSet<&String> = open.map(|(name, _)| name).collect();
-    let Some(path) = std::path::absolute(inventory).ok().filter(|_| !names.is_empty()) else { return };
+    let is_unrendered = |value: &str| is_template(value) || is_encrypted(value);
+    let unrendered = hosts.iter().flat_map(|host| &host.variables).filter(|(_, value)| is_unrendered(value));
+    let names: BTreeSet<&String> = unrendered.map(|(name, _)| name).collect();
+    if names.is_empty() {
+        return;
+    }
+    let Ok(path) = std::path::absolute(inventory) else { return };
     let values =
         names.iter().map(|name| format!("'{name}': {name} | default('') | string")).collect::<Vec<_>>().join(", ");
     let message = format!(r#"msg="{MARK}{{{{ [inventory_hostname, {{{values}}}] | to_json | b64encode }}}}""#);
-    let mut command = bounded();
+    let mut command = command_with_timeout();
     command.args(["ansible", "all", "--module-name", "ansible.builtin.debug", "--args", &message, "--inventory"]);
     let Ok(output) = command.arg(path).output() else { return };
     let mut filled = read_marked(&String::from_utf8_lossy(&output.stdout));
     for host in hosts {
         for (name, value) in filled.remove(&host.name).into_iter().flatten().filter(|(_, value)| !value.is_empty()) {
-            if let Some(template) = host.variables.get_mut(&name).filter(|it| is_open(it)) {
+            if let Some(template) = host.variables.get_mut(&name).filter(|it| is_unrendered(it)) {
                 *template = value;
             }
         }
@@ -91,8 +94,10 @@ fn read_list(json: &str) -> Result<Groups, String> {
             groups.add_host(name, host, &Default::default())?;
         }
     }
-    for (host, own) in list.get("_meta").and_then(|meta| meta.get("hostvars")).map(Tree::entries).unwrap_or_default() {
-        groups.add_host("all", host, &read_variables(own))?;
+    for (host, host_variables) in
+        list.get("_meta").and_then(|meta| meta.get("hostvars")).map(Tree::entries).unwrap_or_default()
+    {
+        groups.add_host("all", host, &read_variables(host_variables))?;
     }
     Ok(groups)
 }

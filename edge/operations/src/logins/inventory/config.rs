@@ -24,15 +24,16 @@ pub struct Config {
 }
 
 impl Config {
-    /// Searches the same locations as Ansible. `here` is the current directory.
-    pub fn find(inventory: &Path, here: &Path, environment: &dyn Fn(&str) -> Option<String>) -> Self {
+    /// Searches the same locations as Ansible.
+    pub fn find(inventory: &Path, current_dir: &Path, environment: &dyn Fn(&str) -> Option<String>) -> Self {
         // In a world-writable directory, any user could have written the file.
-        let is_private = here.metadata().is_ok_and(|meta| meta.permissions().mode() & 0o002 == 0);
+        let is_private = current_dir.metadata().is_ok_and(|meta| meta.permissions().mode() & 0o002 == 0);
         let named =
             environment("ANSIBLE_CONFIG").map(PathBuf::from).map(|it| if it.is_dir() { it.join(FILE) } else { it });
         let at_home = environment("HOME").map(|home| Path::new(&home).join(".ansible.cfg"));
-        let places = [named, is_private.then(|| here.join(FILE)), at_home, Some("/etc/ansible/ansible.cfg".into())];
-        let used = places.into_iter().flatten().find_map(|file| file.canonicalize().ok());
+        let candidates =
+            [named, is_private.then(|| current_dir.join(FILE)), at_home, Some("/etc/ansible/ansible.cfg".into())];
+        let used = candidates.into_iter().flatten().find_map(|file| file.canonicalize().ok());
         let mut config = Self::default();
         match used.as_deref().map(|file| read_given(file, "Ansible's configuration", "")) {
             Some(Ok(text)) => config.read(&text),
@@ -42,7 +43,7 @@ impl Config {
         for (_, name, variable) in SETTINGS {
             environment(name).iter().for_each(|value| variables::set(&mut config.defaults, variable, value));
         }
-        let inventory = here.join(inventory);
+        let inventory = current_dir.join(inventory);
         let nearest = inventory.ancestors().take(4).find_map(|dir| dir.join(FILE).canonicalize().ok());
         config.skipped.extend(nearest.filter(|file| Some(file) != used.as_ref()).map(|file| {
             format!(
@@ -54,11 +55,12 @@ impl Config {
     }
 
     fn read(&mut self, text: &str) {
-        let mut counts = false;
+        let mut is_login_section = false;
         for line in text.lines().map(str::trim) {
             if let Some(section) = line.strip_prefix('[') {
-                counts = ["defaults]", "ssh_connection]"].iter().any(|name| section.starts_with(name));
-            } else if let Some((key, value)) = line.split_once(['=', ':']).filter(|_| counts)
+                is_login_section = ["defaults]", "ssh_connection]"].iter().any(|name| section.starts_with(name));
+            } else if is_login_section
+                && let Some((key, value)) = line.split_once(['=', ':'])
                 && let Some((.., variable)) = SETTINGS.iter().find(|(name, ..)| name.eq_ignore_ascii_case(key.trim()))
             {
                 variables::set(&mut self.defaults, variable, value.split(" ;").next().unwrap_or(value));

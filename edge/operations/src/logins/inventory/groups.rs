@@ -71,7 +71,7 @@ impl Groups {
     }
 
     /// Adds a host to a group. A name with ranges adds all the hosts that it expands to.
-    pub fn add_host(&mut self, group: &str, pattern: &str, own: &Variables) -> Result<(), String> {
+    pub fn add_host(&mut self, group: &str, pattern: &str, own_variables: &Variables) -> Result<(), String> {
         if is_too_long(pattern) {
             return Err("the name of this host is longer than DNS allows".to_owned());
         }
@@ -88,7 +88,7 @@ impl Groups {
                 port.into_iter().for_each(|port| variables::set(&mut host.settings.in_inventory, "ansible_port", port));
                 host
             });
-            host.settings.in_inventory.extend(own.clone());
+            host.settings.in_inventory.extend(own_variables.clone());
             host.groups.insert(group.to_owned());
         }
         Ok(())
@@ -112,7 +112,7 @@ impl Groups {
             }
             let mut of_groups = Inherited::new();
             for group in groups.into_iter().chain(["all"]).filter_map(|group| inherited.get(group)) {
-                take_greater(&mut of_groups, group.clone());
+                merge_by_rank(&mut of_groups, group.clone());
             }
             let mut variables: Variables =
                 of_groups.into_iter().map(|(name, (_, value))| (name.to_owned(), value.clone())).collect();
@@ -131,41 +131,50 @@ impl Groups {
             named.entry(name).or_default().extend(names_in(value));
         }
         let mut names: BTreeSet<&str> = login_names().collect();
-        let mut open: Vec<&str> = names.iter().copied().collect();
-        while let Some(name) = open.pop() {
-            let found = named.remove(name).into_iter().flatten();
-            open.extend(found.filter(|other| names.len() < MAX_INHERITED && names.insert(other)));
+        let mut pending: Vec<&str> = names.iter().copied().collect();
+        while let Some(name) = pending.pop() {
+            for referenced in named.remove(name).into_iter().flatten() {
+                if names.len() < MAX_INHERITED && names.insert(referenced) {
+                    pending.push(referenced);
+                }
+            }
         }
         names
     }
 
-    /// Visits each group once, after all its parents.
+    /// Returns the effective values of the variables in `names`, by group. Visits each group once, after all its parents.
     fn inherited(&self, names: &BTreeSet<&str>) -> Result<BTreeMap<&str, Inherited<'_>>, String> {
         let mut parents: BTreeMap<&str, usize> = self.groups.keys().map(|name| (name.as_str(), 0)).collect();
         for child in self.groups.values().flat_map(|group| &group.children) {
             *parents.entry(child).or_default() += 1;
         }
         let mut ready: Vec<&str> = parents.iter().filter(|(_, count)| **count == 0).map(|(name, _)| *name).collect();
-        let (mut depths, mut inherited) = (BTreeMap::<&str, usize>::new(), BTreeMap::<&str, Inherited<'_>>::new());
+        let mut depths = BTreeMap::<&str, usize>::new();
+        let mut inherited = BTreeMap::<&str, Inherited<'_>>::new();
         while let Some((name, group)) = ready.pop().and_then(|name| Some((name, self.groups.get(name)?))) {
             let depth = depths.get(name).copied().unwrap_or(usize::from(name != "all"));
             let Settings { in_inventory, in_files } = &group.settings;
             let priority = in_inventory.get(PRIORITY).and_then(|number| number.parse().ok()).unwrap_or(1);
-            let mut own = inherited.remove(name).unwrap_or_default();
+            let mut own_variables = inherited.remove(name).unwrap_or_default();
             for (is_in_file, variables) in [(false, in_inventory), (true, in_files)] {
                 let rank = (is_in_file, depth, priority, name);
                 let needed = variables.iter().filter(|(variable, _)| names.contains(variable.as_str()));
-                take_greater(&mut own, needed.map(|(variable, value)| (variable.as_str(), (rank, value))).collect());
+                merge_by_rank(
+                    &mut own_variables,
+                    needed.map(|(variable, value)| (variable.as_str(), (rank, value))).collect(),
+                );
             }
             for child in group.children.iter().map(String::as_str) {
-                take_greater(inherited.entry(child).or_default(), own.clone());
+                merge_by_rank(inherited.entry(child).or_default(), own_variables.clone());
                 let of_child = depths.entry(child).or_default();
                 *of_child = (depth + 1).max(*of_child);
-                let waiting = parents.entry(child).or_default();
-                *waiting -= 1;
-                ready.extend((*waiting == 0).then_some(child));
+                let unvisited_parents = parents.entry(child).or_default();
+                *unvisited_parents -= 1;
+                if *unvisited_parents == 0 {
+                    ready.push(child);
+                }
             }
-            inherited.insert(name, own);
+            inherited.insert(name, own_variables);
         }
         match parents.iter().find(|(_, count)| **count > 0) {
             Some((name, _)) => Err(format!(
@@ -176,7 +185,7 @@ impl Groups {
     }
 }
 
-fn take_greater<'a>(known: &mut Inherited<'a>, other: Inherited<'a>) {
+fn merge_by_rank<'a>(known: &mut Inherited<'a>, other: Inherited<'a>) {
     for (variable, ranked) in other {
         known.entry(variable).and_modify(|known| *known = ranked.max(*known)).or_insert(ranked);
     }

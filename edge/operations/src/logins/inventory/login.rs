@@ -65,14 +65,15 @@ impl Host {
             }
             file
         });
-        to.with_key(key).with_jump(self.read_options().0).map_err(|error| fail(error.to_string()))
+        let (jump, _) = self.read_options();
+        to.with_key(key).with_jump(jump).map_err(|error| fail(error.to_string()))
     }
 
     /// A sentence for each kind of variable that Ansible uses for the login, and Belay does not.
     pub fn unused(&self) -> Vec<String> {
         let connection = get(&self.variables, CONNECTION).filter(|kind| !kind.ends_with("ssh") && *kind != "smart");
         let password = PASSWORDS.iter().find(|name| get(&self.variables, &[name]).is_some());
-        let options = self.read_options().1;
+        let (_, options) = self.read_options();
         [
             connection.map(|kind| format!("Belay always uses SSH, and ignores ansible_connection={kind}")),
             password.map(|name| format!("Belay does not use {name}: it needs an SSH key and passwordless sudo")),
@@ -132,8 +133,8 @@ fn jump_of_command(command: &str) -> Option<String> {
     let words: Vec<&str> =
         command.split_whitespace().filter(|word| !matches!(*word, "-q" | "-W" | "%h:%p" | "[%h]:%p")).collect();
     match words.as_slice() {
-        ["ssh", gate] => Some((*gate).to_owned()),
-        ["ssh", "-p", port, gate] | ["ssh", gate, "-p", port] => Some(format!("{gate}:{port}")),
+        ["ssh", jump_host] => Some((*jump_host).to_owned()),
+        ["ssh", "-p", port, jump_host] | ["ssh", jump_host, "-p", port] => Some(format!("{jump_host}:{port}")),
         _ => None,
     }
 }

@@ -45,8 +45,8 @@ impl std::fmt::Display for Reached {
     }
 }
 
-pub async fn gather_check(context: &Context, asked: &Check, resolved: &ResolvedCheck) -> Result<CheckFacts, Error> {
-    let mut cluster = GatheredFacts::of_server(read_source(context, asked, resolved).await?, &resolved.nodes);
+pub async fn gather_check(context: &Context, request: &Check, resolved: &ResolvedCheck) -> Result<CheckFacts, Error> {
+    let mut cluster = GatheredFacts::of_server(read_source(context, request, resolved).await?, &resolved.nodes);
     if !resolved.folders.is_empty() {
         cluster.facts.manifests = Some(resolved.folders.clone());
     }
@@ -55,8 +55,8 @@ pub async fn gather_check(context: &Context, asked: &Check, resolved: &ResolvedC
         add_failed_upgrades(&context.state, &mut cluster.facts)?;
     }
     // Save the facts now as well, in case a node that the user named does not answer.
-    save_facts(asked, &cluster.facts)?;
-    let (nodes, unjudged) = if asked.nodes != Nodes::default() {
+    save_facts(request, &cluster.facts)?;
+    let (nodes, unjudged) = if request.nodes != Nodes::default() {
         (reach_all(&cluster.nodes, &cluster.facts, context.node()).await?, Vec::new())
     } else if matches!(resolved.source, FactSource::Node(None)) && has_other_nodes(&cluster.facts) {
         reach_if_possible(context, &mut cluster).await
@@ -66,12 +66,12 @@ pub async fn gather_check(context: &Context, asked: &Check, resolved: &ResolvedC
     let reached: Vec<Reached> = nodes.into_iter().map(|node| add_facts(&mut cluster.facts, node)).collect();
     if !reached.is_empty() {
         ask_for_lost_passwords(&mut cluster.facts, context.node()).await?;
-        save_facts(asked, &cluster.facts)?;
+        save_facts(request, &cluster.facts)?;
     }
     Ok(CheckFacts { cluster, reached, unjudged })
 }
 
-async fn read_source(context: &Context, asked: &Check, resolved: &ResolvedCheck) -> Result<Gathered, Error> {
+async fn read_source(context: &Context, request: &Check, resolved: &ResolvedCheck) -> Result<Gathered, Error> {
     let (knowledge, target) = (&context.known()?.knowledge, resolved.target.as_ref());
     let (facts, notes) = match &resolved.source {
         FactSource::SavedFacts(file) => (read_saved_facts(file)?, Vec::new()),
@@ -80,8 +80,8 @@ async fn read_source(context: &Context, asked: &Check, resolved: &ResolvedCheck)
             (Facts::empty(Clock::of_this_machine().wall()), notes_on_manifests(target, knowledge)?)
         }
         FactSource::Node(kubeconfig) => {
-            let objects = asked.objects.unwrap_or_else(|| default_objects(knowledge));
-            return gather_facts_as(context.node(), Some(objects), asked.deep, kubeconfig.as_ref())
+            let objects = request.objects.unwrap_or_else(|| default_objects(knowledge));
+            return gather_facts_as(context.node(), Some(objects), request.deep, kubeconfig.as_ref())
                 .await?
                 .ensure_up()
                 .map_err(Error::from);
@@ -126,8 +126,8 @@ async fn reach_if_possible(context: &Context, cluster: &mut GatheredFacts) -> (V
     }
 }
 
-fn save_facts(asked: &Check, facts: &Facts) -> Result<(), Error> {
-    asked.save_facts.as_ref().map_or(Ok(()), |file| write_json(file, "the facts", facts))
+fn save_facts(request: &Check, facts: &Facts) -> Result<(), Error> {
+    request.save_facts.as_ref().map_or(Ok(()), |file| write_json(file, "the facts", facts))
 }
 
 /// Adds a node's own facts, so that the rules evaluate that node too.

@@ -42,12 +42,12 @@ pub async fn gather_clone_source(context: &Context, from: Option<&Copies>) -> Re
 async fn read_server(context: &Context) -> Result<Facts, Error> {
     let facts = gather_facts(context.node()).await?.ensure_up()?.facts;
     ensure_unit_is_loaded(&facts)?;
-    let elsewhere = "specify a server with --node root@SERVER, or a copy of its backup with --backup DIR";
-    running_version(&facts).map_err(|error| Error::refused(error.code, error.message).with_hint(elsewhere))?;
+    let hint = "specify a server with --node root@SERVER, or a copy of its backup with --backup DIR";
+    running_version(&facts).map_err(|error| Error::refused(error.code, error.message).with_hint(hint))?;
     for node in &facts.nodes {
         if node.role == NodeRole::Agent {
             let why = format!("{} is an agent, and has no datastore to clone", node.name);
-            return Err(Error::refused(ErrorCode::Unsupported, why).with_hint(elsewhere));
+            return Err(Error::refused(ErrorCode::Unsupported, why).with_hint(hint));
         }
         if node.has_only_control_plane() {
             return Err(Refusal::no_data(&facts, node).into());
@@ -114,7 +114,10 @@ async fn read_copy(context: &Context, copy: StoredCopy) -> Result<CloneSource, E
     // A K3s on this machine has nothing to do with the clone.
     facts.cluster = None;
     for node in &mut facts.nodes {
-        (node.role, node.unit, node.binary, node.datastore) = (NodeRole::Server, None, None, None);
+        node.role = NodeRole::Server;
+        node.unit = None;
+        node.binary = None;
+        node.datastore = None;
         node.program_dir = found.of.as_ref().and_then(|of| of.program_dir.clone());
     }
     Ok(CloneSource {
