@@ -48,12 +48,12 @@ pub(crate) async fn ask_each_until_yes(
     api: Option<Api>,
     kubeconfig: Option<PathBuf>,
 ) -> Vec<ApplicationResult> {
-    let mut asked = tokio::task::JoinSet::new();
+    let mut tasks = tokio::task::JoinSet::new();
     for (index, check) in checks.iter().cloned().enumerate() {
         let (api, kubeconfig) = (api.clone(), kubeconfig.clone());
-        asked.spawn(async move { (index, ask_until_yes(&check, api.as_ref(), kubeconfig.as_deref()).await) });
+        tasks.spawn(async move { (index, ask_until_yes(&check, api.as_ref(), kubeconfig.as_deref()).await) });
     }
-    let mut answers = asked.join_all().await;
+    let mut answers = tasks.join_all().await;
 
     answers.sort_by_key(|(index, _)| *index);
     answers.into_iter().map(|(_, answer)| answer).collect()

@@ -1,5 +1,7 @@
 //! Finds objects that are unhealthy after their owners changed them. These do not fail a health check, so the run
 //! reports them as unresolved and its follow-ups check them again.
+//!
+//! An [`Excuse`] is such a change or removal by an owner: it explains a problem, so that the release is not blamed.
 
 use std::collections::BTreeSet;
 
@@ -16,6 +18,7 @@ use crate::sites::endpoints::{endpoints_of, site_client};
 
 const CONNECT_TIMEOUT: Span = Span::seconds(2);
 
+/// The owner's change that explains why this Ingress route fails, if there is one.
 pub fn excuse_site(
     blame: &Blame,
     published: &Published,
@@ -24,6 +27,7 @@ pub fn excuse_site(
     blame.excuse_route(objects, &published.objects_now(&site.url, &site.endpoint, objects))
 }
 
+/// The owner's change that explains why this network target is unreachable, if there is one.
 pub fn excuse_target(blame: &Blame, name: &str) -> Option<Excuse> {
     match name.strip_prefix(PODS_ON) {
         // The pods of a deleted node are listed as ready for a while.
@@ -36,6 +40,8 @@ pub fn excuse_services(blame: &Blame, comparison: &mut Comparison) {
     comparison.excuse_services(|service| Some(blame.excuse_setting(service)?.describe(service)));
 }
 
+/// Returns the workloads, charts, routes and Services that were changed and are unhealthy now.
+///
 /// `sites` and `reached` are the Ingress routes and network targets that responded before. Only those that were changed
 /// are probed.
 ///

@@ -3,6 +3,9 @@
 //! Each file in `gates/` runs one check once, and returns pass, fail or "not yet". This module repeats the check until
 //! it has a final result, for as long as the node makes progress, and records the verdict in the journal. A lack of
 //! response makes the verdict inconclusive, never a failure.
+//!
+//! In names, to *ask* a gate is to run the check, and the *invocation* is one start of the K3s unit, as systemd counts
+//! it.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -131,20 +134,21 @@ async fn ask_until_yes(
 
 /// In every step, a health check that returns "not yet" keeps waiting for as long as there is progress. Returns the
 /// verdict and its reason once further waiting is pointless.
-async fn give_up(
+/// `None` means that it should keep waiting.
+async fn verdict_if_stalled(
     session: &mut Session,
     gate: GateName,
     waiting: &mut Waiting,
     (says, evidence): (&str, &Value),
 ) -> Result<Option<(Verdict, String)>, Fault> {
     waiting.observe_progress(session, gate).await;
-    let Some(why) = waiting.no_hope(&session.clock, gate) else { return Ok(None) };
+    let Some(why) = waiting.stall_reason(&session.clock, gate) else { return Ok(None) };
     // This process may have been paused for so long that the rollback watchdog has taken over. The run then no longer
     // owns the node, and must not record a verdict for it.
     session.renew_lease().await?;
     ensure_node_stays_up(session, gate).await?;
-    let was_silent = evidence.is_null() && matches!(why, StallReason::Still { .. });
-    let verdict = if was_silent { Verdict::Inconclusive } else { Verdict::No };
+    let got_no_response = evidence.is_null() && matches!(why, StallReason::Still { .. });
+    let verdict = if got_no_response { Verdict::Inconclusive } else { Verdict::No };
     Ok(Some((verdict, format!("{}; {why}", says.trim_end_matches('.')))))
 }
 
@@ -158,13 +162,13 @@ async fn ask_until_settled(
     recorder: &mut Recorder,
     waiting: &mut Waiting,
 ) -> Result<GateAnswer, Fault> {
-    let asked = Instant::now();
+    let first_attempt_at = Instant::now();
     // The first health check is `identity`. It runs before anything else, because its failure stops K3s before it can
     // do harm. Before every other attempt, check that the K3s that the run started is still running.
     let mut checks_invocation = step.gates.first() != Some(&gate);
     loop {
         session.renew_lease().await?;
-        let ended = if checks_invocation {
+        let invocation_failure = if checks_invocation {
             ended_invocation(&mut session.helper, &mut session.cluster, step, expected).await
         } else {
             None
@@ -172,35 +176,40 @@ async fn ask_until_settled(
         checks_invocation = true;
         // The later health checks wait for pods that may have no other node to run on. An unavailable API must not
         // delay the first ones.
-        let is_first = matches!(gate, GateName::Identity | GateName::Invocation | GateName::Readyz);
-        if session.must_lift_cordon && !is_first && ended.is_none() {
+        let is_early_check = matches!(gate, GateName::Identity | GateName::Invocation | GateName::Readyz);
+        if session.must_lift_cordon && !is_early_check && invocation_failure.is_none() {
             let _ = session.lift_cordon().await;
         }
-        let name = if ended.is_some() { GateName::Invocation } else { gate };
-        let answer = match ended {
+        let name = if invocation_failure.is_some() { GateName::Invocation } else { gate };
+        let answer = match invocation_failure {
             Some(answer) => answer,
             None => ask_once(gate, session, gate_states, expected).await,
         };
         charts::repeat_skipped_job(&mut session.cluster, &session.clock, &mut gate_states.since_start.charts, recorder)
             .await;
-        let settled =
-            |verdict, says, evidence| GateAnswer { name, verdict, says, evidence, after: Span::from(asked.elapsed()) };
+        let final_answer = |verdict, says, evidence| GateAnswer {
+            name,
+            verdict,
+            says,
+            evidence,
+            after: Span::from(first_attempt_at.elapsed()),
+        };
         match answer {
             GateResult::Yes { says, evidence } => {
-                waiting.note_yes(&session.clock, gate);
-                return Ok(settled(Verdict::Yes, says, evidence));
+                waiting.note_pass(&session.clock, gate);
+                return Ok(final_answer(Verdict::Yes, says, evidence));
             }
             GateResult::No { says, evidence } => {
                 ensure_node_stays_up(session, gate).await?;
-                return Ok(settled(Verdict::No, says, evidence));
+                return Ok(final_answer(Verdict::No, says, evidence));
             }
             GateResult::Working { says } => recorder.set_activity(&says),
             GateResult::NotYet { .. } if session.is_connection_lost().await => {
                 return Err(connection_lost(session, gate));
             }
             GateResult::NotYet { says, evidence } => {
-                if let Some((verdict, says)) = give_up(session, gate, waiting, (&says, &evidence)).await? {
-                    return Ok(settled(verdict, says, evidence));
+                if let Some((verdict, says)) = verdict_if_stalled(session, gate, waiting, (&says, &evidence)).await? {
+                    return Ok(final_answer(verdict, says, evidence));
                 }
                 let (doing, done, total) = waiting.activity(gate, &says);
                 recorder.set_progress(&doing, done, total);
@@ -209,14 +218,14 @@ async fn ask_until_settled(
         if let Some(halt) = recorder.forward_halt_reason() {
             return Err(halt.fault(&format!("stopped waiting for health check {gate}")));
         }
-        tokio::time::sleep(retry_delay(asked.elapsed())).await;
+        tokio::time::sleep(retry_delay(first_attempt_at.elapsed())).await;
     }
 }
 
 /// Returns a fault if the node is shutting down. Any K3s version fails its health checks then, so a failure would be misleading.
 async fn ensure_node_stays_up(session: &mut Session, gate: GateName) -> Result<(), Fault> {
-    match session.under_way().await {
-        Ok(seen) if seen.shuts_down => {
+    match session.startup_work().await {
+        Ok(status) if status.shuts_down => {
             let message =
                 format!("{} is shutting down; health check {gate} is repeated after it boots", session.node());
             Err(Fault::new(FaultKind::Channel, message))

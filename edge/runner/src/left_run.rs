@@ -35,16 +35,16 @@ impl LeftRun {
         let host = belay_journal::this_process().host;
         match (guard, holding.life) {
             (_, Life::Lives | Life::Paused) => None,
-            (Some(did), _) => Some(Self {
+            (Some(action), _) => Some(Self {
                 says: format!(
-                    "`belay` stopped responding during run {}, so the rollback watchdog on {host} took over: {did}",
+                    "`belay` stopped responding during run {}, so the rollback watchdog on {host} took over: {action}",
                     holding.run
                 ),
                 next: holding.hint(),
                 run: holding.run,
                 alone: true,
             }),
-            (None, Life::Gone) => Some(Self::nobody_works_on(holding)),
+            (None, Life::Gone) => Some(Self::without_process(holding)),
             // This machine cannot determine whether a Belay process elsewhere is still running.
             (None, _) => None,
         }
@@ -54,10 +54,10 @@ impl LeftRun {
     #[must_use]
     pub fn in_directory(run: &RunDir) -> Option<Self> {
         let holding = run.holding();
-        (holding.life == Life::Gone).then(|| Self::nobody_works_on(holding))
+        (holding.life == Life::Gone).then(|| Self::without_process(holding))
     }
 
-    fn nobody_works_on(holding: Holding) -> Self {
+    fn without_process(holding: Holding) -> Self {
         let says =
             format!("run {} is unfinished, and no Belay process is working on it ({})", holding.run, holding.last);
         Self { says, next: holding.hint(), run: holding.run, alone: false }

@@ -11,10 +11,11 @@ use crate::records::clock::Clock;
 /// Returns a sentence for each pod. It removes nothing if the server cannot be asked; the next call tries again.
 pub async fn remove_leftover_pods(server: &str, destination: Option<&Destination>) -> Vec<String> {
     let Ok((mut link, api)) = open_api(server, destination).await else { return Vec::new() };
-    let Ok(held) = link.held().await else { return Vec::new() };
+    let Ok(open_run) = link.held().await else { return Vec::new() };
     // The rollback watchdog records no process identity when it takes over the node.
-    let at_work = held.filter(|held| !matches!(held.life, Life::Gone | Life::Unknown)).map(|held| held.run);
-    let spares = api.remove_spares(|run, _| at_work.as_deref() == Some(run)).await.unwrap_or_default();
+    let active_run =
+        open_run.filter(|open_run| !matches!(open_run.life, Life::Gone | Life::Unknown)).map(|open_run| open_run.run);
+    let spares = api.remove_spares(|run, _| active_run.as_deref() == Some(run)).await.unwrap_or_default();
     let restarts = api.end_restarts(Ending::Overdue(Clock::of_this_machine().wall())).await.unwrap_or_default();
     spares.into_iter().map(|pod| format!("removed {pod}")).chain(restarts).collect()
 }
@@ -30,7 +31,9 @@ pub async fn clean_up_abandoned(destination: Option<&Destination>, plan: &Plan) 
     let (_link, api) = open_api("the server", destination).await.map_err(|error| error.to_string())?;
     let mut done = api.end_restarts(Ending::All).await.map_err(|error| error.to_string())?;
     let had_volume = api.remove_canary_volume(&plan.id).await.map_err(|error| error.to_string())?;
-    done.extend(had_volume.then(|| "removed the canary volume".to_owned()));
+    if had_volume {
+        done.push("removed the canary volume".to_owned());
+    }
     Ok(done)
 }
 

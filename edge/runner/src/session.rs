@@ -54,7 +54,7 @@ pub struct Session {
     pub peers: Peers,
     pub info: NodeInfo,
     pub clock: Clock,
-    /// The plan's digest. The node remembers it with the fence.
+    /// The plan's digest. The node stores it with the fence, its lock for the run.
     pub plan: Digest,
     /// What `stage` puts on the node; `None` if the plan stages nothing.
     pub artifact: Option<Artifact>,
@@ -79,6 +79,12 @@ fn has_role(facts: &Facts, name: &str, role: impl Fn(&KubeNode) -> bool) -> bool
     facts.cluster.iter().flat_map(|cluster| &cluster.nodes).any(|node| node.name == name && role(node))
 }
 
+/// Whether a server counts as an API server. Every server does, unless the facts show that it runs only etcd.
+fn may_have_api(facts: &Facts, name: &str) -> bool {
+    let runs_only_etcd = has_role(facts, name, |node| node.has_etcd() && !node.has_api());
+    !runs_only_etcd
+}
+
 impl Session {
     /// Opens the link, the route to the API, and the probe. K3s may be down: its credentials are needed, but it does
     /// not have to respond.
@@ -96,24 +102,22 @@ impl Session {
         let (target, artifact) = node_target(plan, &before)?;
         let mut link = Link::open(plan.node(), destination.as_ref()).await?;
         let is_agent = before.nodes.iter().any(|node| node.name == plan.node() && node.role == NodeRole::Agent);
-        let with_api: Vec<ServerNode> = servers
-            .iter()
-            .filter(|it| !has_role(&before, &it.name, |node| node.has_etcd() && !node.has_api()))
-            .cloned()
-            .collect();
-        // In a run on this server alone, its own balancer leads to the API.
-        let has_only_etcd = before.nodes.iter().any(NodeFacts::has_only_etcd) && !with_api.is_empty();
+        let api_servers: Vec<ServerNode> =
+            servers.iter().filter(|server| may_have_api(&before, &server.name)).cloned().collect();
+        // A server with only etcd uses the API of another server, as an agent does. If Belay knows no such server, it
+        // reaches the API through this server's own load balancer.
+        let has_only_etcd = before.nodes.iter().any(NodeFacts::has_only_etcd) && !api_servers.is_empty();
         let (cluster, watch, peers) = if plan.goal.is_on_clone() {
             link = link.into_clone().await?;
             (ClusterAccess::of_clone(before), None, Vec::new())
         } else if is_agent {
-            if with_api.is_empty() {
+            if api_servers.is_empty() {
                 let why = "it upgrades an agent, but no login is configured for its server".to_owned();
                 return Err(RunError::Plan { run: plan.id.clone(), why });
             }
-            (ClusterAccess::of_agent(before, with_api).await?, None, Vec::new())
+            (ClusterAccess::of_agent(before, api_servers).await?, None, Vec::new())
         } else if has_only_etcd {
-            (ClusterAccess::of_agent(before, with_api).await?, None, servers)
+            (ClusterAccess::of_agent(before, api_servers).await?, None, servers)
         } else {
             let cluster = Self::open_api_of_server(plan, &mut link, &servers, before).await?;
             let watch = match destination {
@@ -175,8 +179,9 @@ impl Session {
             (Err(_), Some(source)) => match (link.earlier(source.what, &source.run).await, &source.copy_of) {
                 // The backup has not been copied to this server yet.
                 (Err(_), Some((server, run))) => {
-                    let at = servers.iter().find(|it| it.name == *server).and_then(|it| it.destination.as_ref());
-                    Link::open(server, at).await?.earlier(source.what, run).await?.credentials
+                    let destination =
+                        servers.iter().find(|it| it.name == *server).and_then(|it| it.destination.as_ref());
+                    Link::open(server, destination).await?.earlier(source.what, run).await?.credentials
                 }
                 (earlier, _) => earlier?.credentials,
             },
@@ -200,8 +205,10 @@ impl Session {
     /// The name of the node to which the connection was lost.
     #[must_use]
     pub fn lost_node(&self) -> &str {
-        let lost_server = self.cluster.lost_server().filter(|_| !self.helper.link.is_broken());
-        lost_server.unwrap_or_else(|| self.node())
+        match self.cluster.lost_server() {
+            Some(server) if !self.helper.link.is_broken() => server,
+            _ => self.node(),
+        }
     }
 
     /// The name of the node.
@@ -253,10 +260,10 @@ impl Session {
         if self.lacks_api() {
             return 0;
         }
-        let probed = self.cluster.probed_revision();
-        let asking = async { self.cluster.api().await.ok()?.revision().await.ok() };
-        let asked = tokio::time::timeout(REVISION_TIMEOUT.duration(), asking).await.ok().flatten();
-        probed.max(asked.unwrap_or(0))
+        let probed_revision = self.cluster.probed_revision();
+        let request = async { self.cluster.api().await.ok()?.revision().await.ok() };
+        let current_revision = tokio::time::timeout(REVISION_TIMEOUT.duration(), request).await.ok().flatten();
+        probed_revision.max(current_revision.unwrap_or(0))
     }
 
     /// What the helper on another machine observed on the API's port. `None` if the node is this machine, where the

@@ -31,7 +31,7 @@ use crate::session::ServerNode;
 mod applications;
 
 /// The timeout for a node to report the state of K3s.
-const OBSERVE: Span = Span::seconds(45);
+const NODE_TIMEOUT: Span = Span::seconds(45);
 
 /// What the journal of a run says about one node.
 struct Earlier {
@@ -51,8 +51,11 @@ impl Earlier {
     fn read(plan: NodePlan, records: &[Record]) -> Result<Option<Self>, RunError> {
         let (run, step) = (plan.id.clone(), format!("{}.{}", plan.node(), StepKind::Baseline));
         let state = RunState::replay(&plan, records).map_err(|source| RunError::IllegalRecord { run, source })?;
-        let proofs = state.proof::<Baseline>(plan.node())?.zip(state.proof::<Soak>(plan.node())?);
-        let Some(((baseline, soak), begun)) = proofs.zip(done_at(records, &step)) else { return Ok(None) };
+        let baseline = state.proof::<Baseline>(plan.node())?;
+        let soak = state.proof::<Soak>(plan.node())?;
+        let (Some(baseline), Some(soak), Some(begun)) = (baseline, soak, done_at(records, &step)) else {
+            return Ok(None);
+        };
         let unreadable = |why| UnreadableProof { step: step.clone(), why };
         let sites = baseline.evidence(GateName::Routes, |it| it.sites).map_err(unreadable)?.unwrap_or_default();
         let posture = baseline.evidence(GateName::Posture, |it| it.reading).map_err(unreadable)?;
@@ -72,7 +75,8 @@ impl Earlier {
     }
 }
 
-/// Only a server lists the workloads of the whole cluster.
+/// The workloads at the first server's baseline. Only a server lists those of the whole cluster, and only a server
+/// records metrics (`counted`).
 fn workloads_before(earlier: &[Earlier]) -> Option<&Vec<Workload>> {
     earlier.iter().find(|one| one.baseline.counted.is_some())?.baseline.workloads.as_ref()
 }
@@ -118,11 +122,11 @@ pub async fn gather_since(
     let records = run.records_of_all()?;
     let ended = records.last().map_or(Timestamp::UNIX_EPOCH, |last| last.record.at);
     let now = Clock::of_this_machine().wall();
-    let passed = Span::seconds(u64::try_from(now.duration_since(ended).as_secs()).unwrap_or(0));
-    let mut since = Since { run: run.id(), minutes: passed.as_seconds() / 60, ..Since::default() };
-    for one in &records {
-        if let Event::Measured { load: Some(load), .. } = &one.record.event {
-            let node = one.node.clone().or_else(|| Some(earlier.first()?.plan.node().to_owned())).unwrap_or_default();
+    let time_since_run = Span::seconds(u64::try_from(now.duration_since(ended).as_secs()).unwrap_or(0));
+    let mut since = Since { run: run.id(), minutes: time_since_run.as_seconds() / 60, ..Since::default() };
+    for entry in &records {
+        if let Event::Measured { load: Some(load), .. } = &entry.record.event {
+            let node = entry.node.clone().or_else(|| Some(earlier.first()?.plan.node().to_owned())).unwrap_or_default();
             let short = load.short.long().into_iter();
             since.shortages.extend(short.map(|(what, time)| ShortageSince {
                 node: node.clone(),
@@ -134,14 +138,14 @@ pub async fn gather_since(
     let mut failed = Vec::new();
     match retry(|| open_api(&server.name, server.destination.as_ref())).await {
         Ok((mut link, api)) => {
-            failed.extend(Box::pin(add_applications(&api, &mut link, &earlier, passed, &mut since)).await);
+            failed.extend(Box::pin(add_applications(&api, &mut link, &earlier, time_since_run, &mut since)).await);
             add_latencies(&api, server, &earlier, &mut since).await;
         }
         Err(why) => failed.push(why.to_string()),
     }
     gathered.facts.unread.extend(failed.iter().map(|why| Unread::new(Since::UNREAD, why, None)));
     gathered.notes.extend(failed);
-    add_nodes(nodes, &earlier, passed, &mut since, &mut gathered.notes).await;
+    add_nodes(nodes, &earlier, time_since_run, &mut since, &mut gathered.notes).await;
     gathered.facts.since = Some(since);
     Ok(())
 }
@@ -152,16 +156,18 @@ pub async fn publish_worse(run: &str, nodes: &[ServerNode], worse: Option<u64>) 
     for node in nodes {
         if let Ok(mut link) = Link::open(&node.name, node.destination.as_ref()).await {
             let request = Request::Tell { run: run.to_owned(), api_gap: None, worse };
-            let _ = link.call(&request, "publish the number of regressions", OBSERVE, |_| {}).await;
+            let _ = link.call(&request, "publish the number of regressions", NODE_TIMEOUT, |_| {}).await;
         }
     }
 }
 
 async fn add_latencies(api: &Api, server: &ServerNode, earlier: &[Earlier], since: &mut Since) {
     // Each server has its own metrics.
-    let Some(one) = earlier.iter().find(|one| one.plan.node() == server.name) else { return };
+    let Some(node_run) = earlier.iter().find(|node_run| node_run.plan.node() == server.name) else { return };
 
-    if let (Some(before), Some(after), Ok(metrics)) = (&one.baseline.counted, &one.soak.counted, api.metrics().await) {
+    if let (Some(before), Some(after), Ok(metrics)) =
+        (&node_run.baseline.counted, &node_run.soak.counted, api.metrics().await)
+    {
         since.latencies = Some(before.compare_latencies(after, &MetricsSnapshot::parse(&metrics)));
     }
 }
@@ -170,42 +176,47 @@ async fn add_latencies(api: &Api, server: &ServerNode, earlier: &[Earlier], sinc
 async fn add_nodes(
     nodes: &[ServerNode],
     earlier: &[Earlier],
-    passed: Span,
+    time_since_run: Span,
     since: &mut Since,
     notes: &mut Vec<String>,
 ) {
     let (mut restarts, mut errors) = (Vec::new(), Vec::new());
-    for one in earlier {
-        let node = one.plan.node().to_owned();
+    for node_run in earlier {
+        let node = node_run.plan.node().to_owned();
         let destination = nodes.iter().find(|other| other.name == node).and_then(|other| other.destination.as_ref());
-        let (life, log) = match ask_node(&node, destination, &one.plan, passed).await {
+        let (life, log) = match ask_node(&node, destination, &node_run.plan, time_since_run).await {
             Ok(answer) => answer,
             Err(error) => return notes.push(error.to_string()),
         };
-        let count = life.since(one.soak.k3s.as_ref());
-        restarts.extend((count > 0).then(|| K3sRestarts { node: node.clone(), count }));
-        if let Some(known) = &one.baseline.known_errors {
+        let count = life.since(node_run.soak.k3s.as_ref());
+        if count > 0 {
+            restarts.push(K3sRestarts { node: node.clone(), count });
+        }
+        if let Some(known) = &node_run.baseline.known_errors {
             let new = new_errors(&log, known, None).into_iter();
             errors.extend(new.map(|new| NewErrorSince { node: node.clone(), kind: new.kind, count: new.count }));
         }
     }
-    (since.k3s_restarts, since.errors) = (Some(restarts), Some(errors));
+    since.k3s_restarts = Some(restarts);
+    since.errors = Some(errors);
 }
 
 async fn ask_node(
     name: &str,
     destination: Option<&Destination>,
     plan: &NodePlan,
-    passed: Span,
+    time_since_run: Span,
 ) -> Result<(K3sLife, String), LinkError> {
     let mut link = Link::open(name, destination).await?;
     let what = "report the state of the K3s service";
     let confused = || LinkError::Confused { node: name.to_owned(), what: what.to_owned() };
     let touched = plan.preconditions.touched.first().ok_or_else(confused)?;
     let (unit, data_dir) = (touched.unit.clone(), touched.data_dir.clone());
-    let log = link.recent_log(&unit, &data_dir, passed).await?;
-    match link.call(&Request::Observe { unit, data_dir, digest: false }, what, OBSERVE, |_| {}).await? {
-        Reply::Observation(seen) => Ok((K3sLife { boot: seen.boot_id, restarts: seen.restarts }, log)),
+    let log = link.recent_log(&unit, &data_dir, time_since_run).await?;
+    match link.call(&Request::Observe { unit, data_dir, digest: false }, what, NODE_TIMEOUT, |_| {}).await? {
+        Reply::Observation(observation) => {
+            Ok((K3sLife { boot: observation.boot_id, restarts: observation.restarts }, log))
+        }
         _ => Err(confused()),
     }
 }

@@ -1,3 +1,5 @@
+//! Finds the copies of backups that are stored outside the nodes, and sends one to a node for a restore or a drill.
+
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -65,6 +67,7 @@ impl StoredCopy {
         std::fs::read_dir(dir)?;
         let mut found = Vec::new();
         let mut level = vec![dir.to_path_buf()];
+        // The deepest copy is `<directory>/<cluster>/<node>/<run>`, on the fourth level.
         for _ in 0..4 {
             let mut next = Vec::new();
             for path in level {

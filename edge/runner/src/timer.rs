@@ -42,21 +42,23 @@ pub fn switch_on_for_boot(state: &Path) -> Result<(), RunError> {
     write_units(state, AFTER_BOOT, PERIOD).map(drop)
 }
 
+/// Checks that this binary, the helper and the state directory survive a reboot.
+///
 /// # Errors
 /// If a reboot would remove this binary or its state.
 pub fn ensure_lasting(state: &Path) -> Result<(), RunError> {
     let helper = std::env::var_os("BELAY_HELPER").map(PathBuf::from);
     let paths = [std::env::current_exe().ok(), helper, std::path::absolute(state).ok()];
-    let is_fleeting = |path: &PathBuf| ["/tmp", "/run", "/dev/shm"].iter().any(|top| path.starts_with(top));
-    paths.into_iter().flatten().find(is_fleeting).map_or(Ok(()), |path| Err(RunError::Fleeting(path)))
+    let is_lost_at_reboot = |path: &PathBuf| ["/tmp", "/run", "/dev/shm"].iter().any(|top| path.starts_with(top));
+    paths.into_iter().flatten().find(is_lost_at_reboot).map_or(Ok(()), |path| Err(RunError::Fleeting(path)))
 }
 
 fn write_units(state: &Path, first: Span, period: Span) -> Result<bool, RunError> {
-    if !is_possible() {
+    if !can_manage_units() {
         return Ok(false);
     }
-    let wants_passes = StateDir::new(state).auto().wants_passes();
-    if !wants_passes && serves_policy_elsewhere(state) {
+    let has_policy_schedule = StateDir::new(state).auto().wants_passes();
+    if !has_policy_schedule && serves_policy_elsewhere(state) {
         return Err(RunError::TimerTaken);
     }
     let program = std::env::current_exe().map_err(file_error("could not find", Path::new("belay")))?;
@@ -75,7 +77,7 @@ fn write_units(state: &Path, first: Span, period: Span) -> Result<bool, RunError
         quoted(program.to_string_lossy().trim_end_matches(" (deleted)")),
         quoted_state(state),
     );
-    let calls = if wants_passes {
+    let schedule = if has_policy_schedule {
         // Run soon after a boot, to finish an interrupted run, and then at the times when maintenance windows can open.
         format!("OnActiveSec=60s\nOnCalendar=*:0/{}", PERIOD.as_seconds() / 60)
     } else {
@@ -84,7 +86,7 @@ fn write_units(state: &Path, first: Span, period: Span) -> Result<bool, RunError
     // By default, a timer with `OnCalendar` waits for `time-sync.target`, which may never be reached. An unfinished run
     // must be completed regardless, and a scheduled run checks the clock itself.
     let order = "DefaultDependencies=no\nAfter=sysinit.target\nConflicts=shutdown.target\nBefore=shutdown.target\n";
-    let timer = format!("{HEAD}{order}\n[Timer]\n{calls}\nAccuracySec=1s\n\n[Install]\nWantedBy=timers.target\n");
+    let timer = format!("{HEAD}{order}\n[Timer]\n{schedule}\nAccuracySec=1s\n\n[Install]\nWantedBy=timers.target\n");
     let mut changed = false;
     for (name, text) in [(TEND_UNIT, service), (TIMER, timer)] {
         let path = path(name);
@@ -106,7 +108,8 @@ fn write_units(state: &Path, first: Span, period: Span) -> Result<bool, RunError
 /// # Errors
 /// If a file cannot be removed.
 pub fn switch_off(state: &Path) -> Result<(), RunError> {
-    if !is_possible() || !path(TIMER).exists() && !path(TEND_UNIT).exists() || serves_policy_elsewhere(state) {
+    let is_installed = || path(TIMER).exists() || path(TEND_UNIT).exists();
+    if !can_manage_units() || !is_installed() || serves_policy_elsewhere(state) {
         return Ok(());
     }
     // A timer that is not loaded cannot be stopped, and need not be.
@@ -134,7 +137,7 @@ fn quoted_state(state: &Path) -> String {
     quoted(&std::path::absolute(state).as_deref().unwrap_or(state).to_string_lossy())
 }
 
-fn is_possible() -> bool {
+fn can_manage_units() -> bool {
     rustix::process::geteuid().is_root() && Path::new(SYSTEMD).is_dir()
 }
 

@@ -22,7 +22,7 @@ pub struct RepeatedChecks {
 struct CheckStatus {
     last: Option<ApplicationResult>,
     /// When the first attempt in the current series of failures started.
-    no_since: Option<Instant>,
+    failing_since: Option<Instant>,
 }
 
 /// The combined result of all checks.
@@ -47,7 +47,9 @@ impl RepeatedChecks {
                     let began = Instant::now();
                     let answer = question::ask(&check, Some(&api), kubeconfig.as_deref()).await;
                     let pause = pause_after(&check, answer.is_ok());
-                    lock(&statuses).get_mut(index).into_iter().for_each(|status| status.add(began, answer.clone()));
+                    if let Some(status) = lock(&statuses).get_mut(index) {
+                        status.add(began, answer);
+                    }
                     tokio::time::sleep(pause).await;
                 }
             });
@@ -62,9 +64,9 @@ impl RepeatedChecks {
 
 /// The delay before a check runs again. Commands and jobs may be expensive or have side effects, such as placing an
 /// order, so they run less often.
-pub fn pause_after(check: &ApplicationCheck, said_yes: bool) -> Duration {
+pub fn pause_after(check: &ApplicationCheck, has_passed: bool) -> Duration {
     let is_light = matches!(check.ask, Question::Http { .. } | Question::Object { .. });
-    Duration::from_secs(match (is_light, said_yes) {
+    Duration::from_secs(match (is_light, has_passed) {
         (true, true) => 5,
         (true, false) => 1,
         (false, true) => 60,
@@ -75,27 +77,27 @@ pub fn pause_after(check: &ApplicationCheck, said_yes: bool) -> Duration {
 impl CheckStatus {
     fn add(&mut self, began: Instant, answer: ApplicationResult) {
         match &answer {
-            Ok(_) => self.no_since = None,
-            Err(_) => self.no_since = self.no_since.or(Some(began)),
+            Ok(_) => self.failing_since = None,
+            Err(_) => self.failing_since = self.failing_since.or(Some(began)),
         }
         self.last = Some(answer);
     }
 }
 
 fn judge(checks: &[ApplicationCheck], statuses: &[CheckStatus], now: Instant) -> CombinedResult {
-    let (mut lost, mut waiting) = (Vec::new(), Vec::new());
+    let (mut failed, mut waiting) = (Vec::new(), Vec::new());
     for (check, status) in checks.iter().zip(statuses) {
-        match (&status.last, status.no_since) {
+        match (&status.last, status.failing_since) {
             (Some(Err(why)), Some(since)) if now.duration_since(since) >= check.within.duration() => {
-                lost.push(format!("{}: {why}", check.name));
+                failed.push(format!("{}: {why}", check.name));
             }
             (Some(Err(why)), _) => waiting.push(format!("{}: {why}", check.name)),
             (None, _) => waiting.push(format!("{} has no result yet", check.name)),
             (Some(Ok(_)), _) => {}
         }
     }
-    match (lost.is_empty(), waiting.is_empty()) {
-        (false, _) => CombinedResult::No(lost.join("; ")),
+    match (failed.is_empty(), waiting.is_empty()) {
+        (false, _) => CombinedResult::No(failed.join("; ")),
         (true, false) => CombinedResult::Waiting(waiting.join("; ")),
         (true, true) => CombinedResult::Yes,
     }

@@ -58,7 +58,8 @@ pub async fn gather_when_up(
     mut report: impl FnMut(&str),
 ) -> Result<Gathered, RunError> {
     let mut patience = Patience::new(PROGRESS_LIMIT, clock.since_boot());
-    let (begun, mut tries) = (Instant::now(), 0);
+    let begun = Instant::now();
+    let mut tries = 0;
     loop {
         let mut gathered = crate::facts::gather::gather(link, clock, kubeconfig).await?;
         tries += 1;
@@ -79,7 +80,7 @@ pub async fn gather_when_up(
         }
         let mut waited = false;
         loop {
-            let Some((seen, since)) = startup_progress(link, &gathered.facts).await else {
+            let Some((startup, since)) = startup_progress(link, &gathered.facts).await else {
                 // K3s has finished its start. Gather the facts again, because those from before the wait are old.
                 if waited {
                     break;
@@ -88,20 +89,20 @@ pub async fn gather_when_up(
             };
             waited = true;
             let now = clock.since_boot();
-            for work in &seen.work {
+            for work in &startup.work {
                 patience.report_progress(now, &work.doing, work.done.saturating_add(1));
             }
             if patience.lasting_standstill(now).is_some() {
                 gathered.starting = Some(Span::seconds(since.as_seconds()));
                 return Ok(gathered);
             }
-            report(&waiting_sentence(&seen, since));
+            report(&waiting_sentence(&startup, since));
             if kubeconfig.is_some() {
                 tokio::time::sleep(GATHER_INTERVAL).await;
                 break;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
-            if seen.ready && api_calls_node_ready(link, &gathered.facts).await {
+            if startup.ready && api_calls_node_ready(link, &gathered.facts).await {
                 break;
             }
         }
@@ -110,13 +111,14 @@ pub async fn gather_when_up(
 
 /// An API server under load occasionally rejects a request, or fails one probe of its datastore.
 fn api_may_be_busy(facts: &Facts) -> bool {
-    let runs = |node: &NodeFacts| {
+    let is_running_server = |node: &NodeFacts| {
         node.role == NodeRole::Server
             && node.helper.uid == 0
             && node.unit.as_ref().is_some_and(|unit| unit.active_state == "active")
     };
     let is_unready = facts.cluster.as_ref().and_then(|cluster| cluster.readiness.as_ref()).is_some_and(|it| !it.ok);
-    facts.nodes.iter().any(runs) && (is_unready || facts.unread.iter().any(|it| it.fact.starts_with("cluster")))
+    facts.nodes.iter().any(is_running_server)
+        && (is_unready || facts.unread.iter().any(|it| it.fact.starts_with("cluster")))
 }
 
 /// Whether K3s is up: systemd and the API report it as ready, and the API reports this node as ready. A server without
@@ -124,18 +126,18 @@ fn api_may_be_busy(facts: &Facts) -> bool {
 ///
 /// The node's condition alone is not enough, because it keeps its previous value for some time after a boot.
 fn is_up(facts: &Facts) -> bool {
-    let started = |unit: &UnitFacts| unit.active_state != "activating";
+    let has_started = |unit: &UnitFacts| unit.active_state != "activating";
     // An agent has no API to wait for.
     let is_running_agent = |node: &NodeFacts| {
         node.role == NodeRole::Agent && node.unit.as_ref().is_some_and(|unit| unit.active_state == "active")
     };
     let Some(cluster) = &facts.cluster else { return facts.nodes.iter().any(is_running_agent) };
     let ready = cluster.readiness.as_ref().is_none_or(|readiness| readiness.ok);
-    if !ready || !facts.nodes.iter().filter_map(|node| node.unit.as_ref()).all(started) {
+    if !ready || !facts.nodes.iter().filter_map(|node| node.unit.as_ref()).all(has_started) {
         return false;
     }
-    let here = |name: &str| facts.nodes.iter().any(|node| node.name == name);
-    cluster.nodes.iter().filter(|node| here(&node.name)).all(|node| node.ready)
+    let is_inspected_node = |name: &str| facts.nodes.iter().any(|node| node.name == name);
+    cluster.nodes.iter().filter(|node| is_inspected_node(&node.name)).all(|node| node.ready)
 }
 
 /// What K3s is working on, and for how long it has been starting. `None` if it is not starting, or the node does not
@@ -144,30 +146,31 @@ async fn startup_progress(link: &mut Link, facts: &Facts) -> Option<(StartupWork
     let node = facts.asked_node()?;
     let unit = node.unit.as_ref()?.name.clone();
     let request = Request::StartupWork { unit, data_dir: node.data_dir.clone() };
-    let Ok(Reply::StartupWork(seen)) = link.call(&request, "report K3s startup progress", TIMEOUT, |_| {}).await else {
+    let Ok(Reply::StartupWork(startup)) = link.call(&request, "report K3s startup progress", TIMEOUT, |_| {}).await
+    else {
         return None;
     };
-    let since = seen.since.filter(|since| *since < LONGEST_START && !seen.shuts_down)?;
+    let since = startup.since.filter(|since| *since < LONGEST_START && !startup.shuts_down)?;
     // Without root, Belay cannot query the API as the administrator. Once K3s is ready, waiting longer does not change that.
-    (node.helper.uid == 0 || !seen.ready).then_some((*seen, since))
+    (node.helper.uid == 0 || !startup.ready).then_some((*startup, since))
 }
 
 /// Whether the API responds to the administrator and reports the node as ready.
 async fn api_calls_node_ready(link: &mut Link, facts: &Facts) -> bool {
     let Some(node) = facts.asked_node() else { return true };
-    let asking = async {
+    let query = async {
         let credentials = link.credentials().await.ok()?;
         let endpoint = endpoint_of_route(link.api_route(&credentials.address).await.ok()?);
         connect_as_admin(&endpoint, &credentials).await.ok()?.node_ready(&node.name).await.ok()
     };
-    tokio::time::timeout(TIMEOUT.duration(), asking).await.ok().flatten().is_some_and(|node| node.ready)
+    tokio::time::timeout(TIMEOUT.duration(), query).await.ok().flatten().is_some_and(|node| node.ready)
 }
 
-fn waiting_sentence(seen: &StartupWork, since: Span) -> String {
+fn waiting_sentence(startup: &StartupWork, since: Span) -> String {
     let since = Span::seconds(since.as_seconds());
-    match seen.work.first() {
+    match startup.work.first() {
         Some(work) => format!("K3s has been starting for {since} and is {}; waiting for its node", work_progress(work)),
-        None if seen.ready => format!("K3s has been starting for {since}; waiting for its node"),
+        None if startup.ready => format!("K3s has been starting for {since}; waiting for its node"),
         None => format!("K3s has been starting for {since}; waiting for its API"),
     }
 }

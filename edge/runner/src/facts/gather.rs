@@ -50,7 +50,8 @@ pub async fn gather(link: &mut Link, clock: &Clock, kubeconfig: Option<&Kubeconf
         Some(_) => link.held().await.ok().flatten().map(Holding::of_node),
         None => None,
     };
-    let (mut notes, mut unread) = (std::mem::take(&mut inspected.notes), std::mem::take(&mut inspected.unread));
+    let mut notes = std::mem::take(&mut inspected.notes);
+    let mut unread = std::mem::take(&mut inspected.unread);
     let mut is_waiting_useless = false;
     if link.only_plans() && kubeconfig.is_none() {
         let facts = with_facts_of_node(
@@ -61,8 +62,8 @@ pub async fn gather(link: &mut Link, clock: &Clock, kubeconfig: Option<&Kubeconf
         .await;
         return Ok(Gathered { facts, notes, holding, starting: None, is_waiting_useless: true });
     }
-    let asking = ask_api(link, &inspected, kubeconfig);
-    let cluster = match tokio::time::timeout(CLUSTER_TIMEOUT.duration(), asking).await {
+    let request = ask_api(link, &inspected, kubeconfig);
+    let cluster = match tokio::time::timeout(CLUSTER_TIMEOUT.duration(), request).await {
         Ok(Ok(mut from_api)) => {
             notes.append(&mut from_api.notes);
             unread.append(&mut from_api.unread);
@@ -70,8 +71,8 @@ pub async fn gather(link: &mut Link, clock: &Clock, kubeconfig: Option<&Kubeconf
             prefer_running_config(&mut inspected.node, &from_api.facts);
             Some(from_api.facts)
         }
-        Ok(Err(NoApiFacts { why, may_pass })) => {
-            is_waiting_useless = !may_pass;
+        Ok(Err(NoApiFacts { why, is_temporary })) => {
+            is_waiting_useless = !is_temporary;
             notes.push(why.why.clone());
             unread.push(why);
             None
@@ -90,12 +91,12 @@ pub async fn gather(link: &mut Link, clock: &Clock, kubeconfig: Option<&Kubeconf
     Ok(Gathered { facts, notes, holding, starting: None, is_waiting_useless })
 }
 
-/// Adds the cluster facts for a planner, who has no API credentials. The node queries its API instead, by running
-/// [`gather`] as root.
-async fn with_facts_of_node(link: &mut Link, own: Facts, notes: &mut Vec<String>) -> Facts {
+/// Adds the cluster facts for a planner: a user whose SSH key may only check and plan, and who has no API credentials.
+/// The node queries its API instead, by running [`gather`] as root.
+async fn with_facts_of_node(link: &mut Link, node_facts: Facts, notes: &mut Vec<String>) -> Facts {
     let facts = match link.cluster_facts().await {
-        Ok(facts) => Facts { taken_at: own.taken_at, ..facts },
-        Err(error) => Facts { unread: vec![Unread::new(CLUSTER_FACTS, error.to_string(), error.hint())], ..own },
+        Ok(facts) => Facts { taken_at: node_facts.taken_at, ..facts },
+        Err(error) => Facts { unread: vec![Unread::new(CLUSTER_FACTS, error.to_string(), error.hint())], ..node_facts },
     };
     notes.extend(facts.unread.iter().map(|unread| unread.why.clone()));
     facts
@@ -111,16 +112,19 @@ fn prefer_running_config(node: &mut NodeFacts, cluster: &ClusterFacts) {
         let same_drop_ins = unit.newer_drop_ins.as_ref().is_some_and(Vec::is_empty);
         same_drop_ins && unit.written_since == Some(false) && unit.needs_reload == Some(false)
     });
-    let here = cluster.nodes.iter().find(|kube| kube.name == node.name);
-    if let Some(reported) = here.and_then(|kube| kube.told.clone()).filter(|_| same_config && same_unit) {
+    let kube_node = cluster.nodes.iter().find(|kube| kube.name == node.name);
+    if same_config
+        && same_unit
+        && let Some(reported) = kube_node.and_then(|kube| kube.told.clone())
+    {
         belay_config::prefer_reported_values(&mut node.config, reported);
     }
 }
 
 /// Adds the certificates that the API saw at each node. A node that presented none has no such facts, so that rules
 /// about them answer "unknown".
-fn add_certificates(from_api: &mut belay_cluster::Gathered, here: &str, now: Timestamp, notes: &mut Vec<String>) {
-    let mut silent = Vec::new();
+fn add_certificates(from_api: &mut belay_cluster::Gathered, this_node: &str, now: Timestamp, notes: &mut Vec<String>) {
+    let mut without_certificate = Vec::new();
     for node in &mut from_api.facts.nodes {
         let served = from_api.served.iter().filter(|served| served.node == node.name);
         let read = served.map(|served| read_presented_certificate(&served.at, &served.certificate, now));
@@ -131,18 +135,18 @@ fn add_certificates(from_api: &mut belay_cluster::Gathered, here: &str, now: Tim
                 Err(note) => notes.push(note),
             }
         }
-        if found.is_empty() && node.name != here {
-            silent.push(node.name.clone());
+        if found.is_empty() && node.name != this_node {
+            without_certificate.push(node.name.clone());
             node.certificates = None;
         } else {
             node.certificates = Some(found);
         }
     }
-    if !silent.is_empty() {
+    if !without_certificate.is_empty() {
         notes.push(format!(
             "the certificates of {}: their kubelets could not be reached from here, or presented no certificate from \
              this cluster",
-            silent.join(", ")
+            without_certificate.join(", ")
         ));
     }
 }
@@ -155,12 +159,12 @@ const CLUSTER_FACTS: &str = "cluster";
 /// Why the API returned no facts, and whether the cause may be temporary, for example while K3s starts.
 struct NoApiFacts {
     why: Unread,
-    may_pass: bool,
+    is_temporary: bool,
 }
 
 impl From<Unread> for NoApiFacts {
     fn from(why: Unread) -> Self {
-        Self { why, may_pass: true }
+        Self { why, is_temporary: true }
     }
 }
 
@@ -207,7 +211,7 @@ async fn ask_api(
         api.facts(&inspected.node.name, inspected.server_ca.as_ref().unwrap_or(&server_ca), domain).await
     };
     facts.await.map_err(|error| NoApiFacts {
-        may_pass: !matches!(error, ClusterError::Untrusted { .. }),
+        is_temporary: !matches!(error, ClusterError::Untrusted { .. }),
         why: failed(error.to_string(), api_hint(&error, kubeconfig)),
     })
 }
@@ -259,7 +263,7 @@ pub async fn gather_userland(link: &mut Link, gathered: &mut Gathered) {
 /// Queries the API behind `link` for whether it still has the passwords of these nodes. A password that cannot be
 /// checked remains unknown, and is assumed to exist.
 pub async fn gather_passwords(link: &mut Link, nodes: &[String], cluster: &mut ClusterFacts) {
-    let asking = async {
+    let request = async {
         let credentials = link.credentials().await.ok()?;
         let endpoint = endpoint_of_route(link.api_route(&credentials.address).await.ok()?);
         let api = connect_as_admin(&endpoint, &credentials).await.ok()?;
@@ -268,7 +272,7 @@ pub async fn gather_passwords(link: &mut Link, nodes: &[String], cluster: &mut C
         }
         Some(())
     };
-    let _ = tokio::time::timeout(CLUSTER_TIMEOUT.duration(), asking).await;
+    let _ = tokio::time::timeout(CLUSTER_TIMEOUT.duration(), request).await;
 }
 
 /// Connects to the API with the administrator's credentials.

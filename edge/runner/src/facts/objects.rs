@@ -12,9 +12,9 @@ use crate::records::error::RunError;
 /// How long the API may take to return all records.
 const HELM_TIMEOUT: Span = Span::seconds(90);
 
-/// Reads the objects from the datastore through the helper. Unless `fresh` is set, a copy that is up to a day old is
-/// sufficient. Helm releases that are already in the facts are kept, because those in a copy may be outdated or
-/// encrypted.
+/// Reads the objects from the datastore through the helper. Unless `fresh` is set, the helper may read a copy of the
+/// datastore that is up to a day old. Helm releases that are already in the facts are kept, because those in such a
+/// copy may be outdated or encrypted.
 pub async fn gather_inventory(link: &mut Link, fresh: bool, facts: &mut Facts) {
     let known = facts.objects.as_ref().map(ObjectFacts::helm).filter(|helm| helm.releases.is_some());
     let mut objects = match link.objects(fresh).await {

@@ -24,7 +24,9 @@ pub async fn add_healthy_storage(server: Option<&Destination>, cluster: &mut Clu
     for kind in StorageKind::all() {
         let objects = api.objects(&kind.api_version, &kind.kind, "").await?.unwrap_or_default();
         let names = kind.healthy_among(&objects);
-        healthy.extend((!names.is_empty()).then_some((kind.name, names)));
+        if !names.is_empty() {
+            healthy.insert(kind.name, names);
+        }
     }
     cluster.healthy_storage = healthy;
     Ok(())

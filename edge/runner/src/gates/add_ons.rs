@@ -24,16 +24,16 @@ pub async fn ask(
             .await
             .unwrap_or_else(|error| unchecked("The add-ons", error));
     }
-    let of_charts = match charts::ask(cluster, node, clock, charts, state, expected).await {
+    let chart_problems = match charts::ask(cluster, node, clock, charts, state, expected).await {
         GateResult::Yes { evidence, .. } => Evidence::shown_in(&evidence).left_open,
-        waits => return waits,
+        not_passed => return not_passed,
     };
     match judge(cluster, node, clock, state, expected).await.unwrap_or_else(|error| unchecked("The add-ons", error)) {
         GateResult::Yes { says, evidence } => GateResult::yes_except(
             &says,
-            &[Evidence::shown_in(&evidence).left_open, of_charts].map(Option::unwrap_or_default).concat(),
+            &[Evidence::shown_in(&evidence).left_open, chart_problems].map(Option::unwrap_or_default).concat(),
         ),
-        waits => waits,
+        not_passed => not_passed,
     }
 }
 

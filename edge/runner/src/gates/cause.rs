@@ -57,12 +57,12 @@ pub async fn record_failed_gate(
     let hint = match (answer.name, stuck) {
         (_, Some((pod, why))) => Some(why.advice(&pod)),
         (Charts | AddOns, None) => evidence.add_on.map(|name| {
-            let mend = if answer.name == Charts {
+            let fix = if answer.name == Charts {
                 "choose another release, fix your values for the chart"
             } else {
                 "remove whatever overrides its image"
             };
-            format!("{mend}, or continue without the new {name}: --accept '{ADD_ON_STAYS}{name}=REASON@DATE'")
+            format!("{fix}, or continue without the new {name}: --accept '{ADD_ON_STAYS}{name}=REASON@DATE'")
         }),
         (GateName::Posture, None) => {
             evidence.posture.map(|it| format!("choose another release, or accept the change: {}", it.accept_options()))
@@ -94,13 +94,13 @@ async fn stuck_pod(
     expected: &Expectation,
     answer: &GateAnswer,
 ) -> Option<(String, Stuck)> {
-    let asked = async { cluster.api().await?.pod_activity().await };
-    let mut stuck = tokio::time::timeout(CAUSE_TIMEOUT, asked).await.ok()?.ok()?.stuck;
+    let request = async { cluster.api().await?.pod_activity().await };
+    let mut stuck = tokio::time::timeout(CAUSE_TIMEOUT, request).await.ok()?.ok()?.stuck;
     stuck.retain(|pod, _| !expected.unsettled.pods.contains(pod));
     let subjects = Evidence::shown_in(&answer.evidence).subjects;
     let named: Vec<&str> = subjects.iter().filter_map(|subject| subject.rsplit(' ').next()).collect();
     let is_named = |pod: &str| named.iter().any(|workload| pod.starts_with(&format!("{workload}-")));
-    let fits = |pod: &str, why: &Stuck| match answer.name {
+    let is_relevant = |pod: &str, why: &Stuck| match answer.name {
         // The health check quotes the log of a failing job, which is more informative than its exit code.
         GateName::Charts => is_named(pod) && !matches!(why, Stuck::Crashes { .. }),
         GateName::Workloads | GateName::AddOns => is_named(pod),
@@ -108,13 +108,13 @@ async fn stuck_pod(
         // A chart's job may fail while some servers lack that chart. This does not affect any Ingress route.
         _ => pod.starts_with("kube-system/") && !pod.starts_with("kube-system/helm-install-"),
     };
-    stuck.into_iter().filter(|(pod, why)| fits(pod, why)).max_by_key(|(pod, _)| is_named(pod))
+    stuck.into_iter().filter(|(pod, why)| is_relevant(pod, why)).max_by_key(|(pod, _)| is_named(pod))
 }
 
 /// The resource pressure conditions of the node. Empty if the API does not respond quickly.
 async fn node_pressure(cluster: &mut ClusterAccess, node: &str) -> Vec<String> {
-    let asked = async { cluster.api().await?.node_pressure(node).await };
-    tokio::time::timeout(CAUSE_TIMEOUT, asked).await.ok().and_then(Result::ok).unwrap_or_default()
+    let request = async { cluster.api().await?.node_pressure(node).await };
+    tokio::time::timeout(CAUSE_TIMEOUT, request).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
 /// Explains that pods cannot start with any K3s version until someone frees up resources on the node.

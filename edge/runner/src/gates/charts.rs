@@ -24,7 +24,8 @@ pub struct State {
     to_retry: Option<FailedRelease>,
 }
 
-/// Also tells the health check `add-ons` whether a chart is still being installed.
+/// Checks that Helm has applied the charts. Also tells the health check `add-ons` whether a chart is still being
+/// installed.
 pub async fn ask(
     cluster: &mut ClusterAccess,
     node: &NodeInfo,
@@ -52,7 +53,8 @@ async fn ask_cluster(
 ) -> Result<GateResult, ClusterError> {
     let api = cluster.api().await?;
     // A job that the controller replaces between the two reads is seen as unfinished in the second.
-    let (charts, jobs) = (api.chart_states().await?, api.chart_jobs().await?);
+    let charts = api.chart_states().await?;
+    let jobs = api.chart_jobs().await?;
     // Neither read has the result of a job that completes between them.
     let has_just_ended = |chart: &ChartState| chart.has_unfinished_job && jobs.iter().all(|job| job.name != chart.job);
     let now = clock.since_boot().duration();
@@ -101,7 +103,9 @@ async fn ask_cluster(
         );
     }
     let result = verdict.result(|add_on| may_fail || expected.lets_stay(add_on), &last_lines);
-    state.to_repeat.take_if(|_| matches!(result, GateResult::No { .. }));
+    if matches!(result, GateResult::No { .. }) {
+        state.to_repeat = None;
+    }
     if let GateResult::No { says, .. } = &result
         && reading.drop_excused(&cluster.current_blame(expected).await)
     {

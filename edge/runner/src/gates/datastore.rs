@@ -16,9 +16,9 @@ pub async fn ask(
 ) -> GateResult {
     let etcd = if node.has_etcd {
         match helper.observe(cluster).await {
-            Ok(seen) => match etcd_problem(seen.etcd.as_ref()) {
+            Ok(observation) => match etcd_problem(observation.etcd.as_ref()) {
                 Some(answer) => return answer,
-                None => seen.etcd,
+                None => observation.etcd,
             },
             Err(error) => return unchecked("The datastore", error),
         }

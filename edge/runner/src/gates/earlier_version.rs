@@ -22,20 +22,26 @@ pub async fn wait_for_applications(
     gate_states: &mut GateStates,
     (step, expected): (&Step, &Expectation),
     recorder: &mut Recorder,
-    proof: &mut Impact,
+    impact: &mut Impact,
 ) -> StepResult<()> {
     let plan = recorder.plan();
     let is_planned = |gate| plan.steps().any(|step| step.gates.contains(&gate));
     let has_add_ons =
         is_planned(GateName::AddOns) || !plan.guarded_charts.is_empty() || plan.goal == Goal::Restore && plan.has_api();
     let lacks_baseline = !expected.goes_back && plan.has_api() && !plan.has_step(StepKind::Baseline);
-    let gates =
-        [(GateName::AddOns, has_add_ons), (GateName::Routes, expected.goes_back && is_planned(GateName::Routes))];
-    let (mut waiting, mut open) = (Waiting::begin(&session.clock, PROGRESS_LIMIT), Vec::new());
-    for (gate, _) in gates.into_iter().filter(|(_, is_asked)| *is_asked) {
+    let mut gates = Vec::new();
+    if has_add_ons {
+        gates.push(GateName::AddOns);
+    }
+    if expected.goes_back && is_planned(GateName::Routes) {
+        gates.push(GateName::Routes);
+    }
+    let mut waiting = Waiting::begin(&session.clock, PROGRESS_LIMIT);
+    let mut unresolved = Vec::new();
+    for gate in gates {
         let answer = ask_until_settled(session, gate_states, (step, gate), expected, recorder, &mut waiting).await?;
         if answer.verdict == Verdict::Yes {
-            open.extend(Evidence::shown_in(&answer.evidence).left_open.unwrap_or_default());
+            unresolved.extend(Evidence::shown_in(&answer.evidence).left_open.unwrap_or_default());
         } else if let Some(super::GateResult::No { says, evidence }) =
             ended_invocation(&mut session.helper, &mut session.cluster, step, expected).await
         {
@@ -43,37 +49,46 @@ pub async fn wait_for_applications(
             let answer = GateAnswer { name: GateName::Invocation, verdict: Verdict::No, says, evidence, ..answer };
             return Err(record_failed_gate(session, (step, expected), answer, recorder).await?.into());
         } else if gate == GateName::AddOns {
-            proof.unfinished = Some(answer.says.clone());
+            impact.unfinished = Some(answer.says.clone());
             let next = "check the add-ons: k3s kubectl -n kube-system get pods".to_owned();
-            open.push(LeftOpen { what: OpenKind::AddOn, name: LeftOpen::ROLLOUTS.to_owned(), says: answer.says, next });
+            unresolved.push(LeftOpen {
+                what: OpenKind::AddOn,
+                name: LeftOpen::ROLLOUTS.to_owned(),
+                says: answer.says,
+                next,
+            });
         } else {
             recorder.note(format!("the previous version is running again, but a problem remains: {}", answer.says))?;
-            proof.routes_problem = Some(answer.says);
+            impact.routes_problem = Some(answer.says);
         }
     }
-    for entry in &mut open {
+    for entry in &mut unresolved {
         add_guard_advice(entry, &session.info.guarded_charts);
     }
-    open.extend(exposed_services(&mut session.cluster, expected).await);
+    unresolved.extend(exposed_services(&mut session.cluster, expected).await);
     if lacks_baseline {
-        open.extend(
+        unresolved.extend(
             unstarted_workloads(&mut session.helper, &mut session.cluster, &session.info.name, recorder).await?,
         );
     }
     // A server that still runs the later version may keep its add-ons in place.
-    let is_last =
-        open.is_empty() || all_have_version(&mut session.cluster, &session.info, expected).await.unwrap_or(true);
-    for LeftOpen { says, .. } in open.iter().filter(|it| is_last || it.what != OpenKind::AddOn) {
+    let reports_add_ons =
+        unresolved.is_empty() || all_have_version(&mut session.cluster, &session.info, expected).await.unwrap_or(true);
+    for LeftOpen { says, .. } in unresolved.iter().filter(|it| reports_add_ons || it.what != OpenKind::AddOn) {
         recorder.note(format!("the previous version is running again, but a problem remains: {says}"))?;
     }
-    proof.left_open = has_add_ons.then_some(open).or(proof.left_open.take());
+    if has_add_ons {
+        impact.left_open = Some(unresolved);
+    }
     Ok(())
 }
 
 /// The usual reflex, to delete the job or edit the chart, is safe only while Belay's HelmChartConfig exists.
 fn add_guard_advice(entry: &mut LeftOpen, guarded: &[String]) {
     let chart = entry.name.replacen("/helm-install-", "/", 1);
-    if let Some((namespace, name)) = chart.split_once('/').filter(|_| guarded.contains(&chart)) {
+    if let Some((namespace, name)) = chart.split_once('/')
+        && guarded.contains(&chart)
+    {
         entry.next = format!(
             "keep the HelmChartConfig {name}, which stops K3s from uninstalling the chart. Fix the cause, then retry: \
              `k3s kubectl -n {namespace} delete secret -l 'owner=helm,name={name},status!=deployed,status!=superseded'; \

@@ -32,9 +32,9 @@ pub async fn ask(
     let etcd_before = etcd_id(datastore_before.and_then(|datastore| datastore.etcd.as_ref()));
     let etcd_now = match etcd_before {
         Some(_) if node.has_etcd => match helper.observe(cluster).await {
-            Ok(seen) => {
-                etcd_id(seen.etcd.as_ref()).ok_or_else(|| "The etcd cluster ID could not be read".to_owned()).map(Some)
-            }
+            Ok(observation) => etcd_id(observation.etcd.as_ref())
+                .ok_or_else(|| "The etcd cluster ID could not be read".to_owned())
+                .map(Some),
             Err(error) => Err(format!("The etcd cluster ID could not be read: {error}")),
         },
         _ => Ok(None),

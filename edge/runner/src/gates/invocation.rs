@@ -1,3 +1,6 @@
+//! The health check `invocation`. systemd gives each start of a unit a new invocation ID, so a changed ID shows that
+//! K3s has restarted.
+
 use serde_json::json;
 
 use super::{Expectation, GateResult, unchecked};
@@ -8,60 +11,61 @@ use crate::session::{ClusterAccess, NodeHelper};
 /// It is not enough that the unit is active: the unit that K3s' install.sh writes has `Restart=always`, which hides a crash loop.
 pub async fn ask(helper: &mut NodeHelper, cluster: &mut ClusterAccess, expected: &Expectation) -> GateResult {
     // Hashing the executable takes time, so it is done only if there is a staged binary to compare it with.
-    let observed = match expected.executable {
+    let response = match expected.executable {
         Some(_) => helper.observe_executable(cluster).await,
         None => helper.observe(cluster).await,
     };
-    let seen = match observed {
-        Ok(seen) => seen,
+    let state = match response {
+        Ok(state) => state,
         Err(error) => return unchecked("The K3s service", error),
     };
     let evidence = json!({
-        "active-state": seen.active_state, "sub-state": seen.sub_state, "result": seen.result,
-        "invocation": seen.invocation, "restarts": seen.restarts, "main-pid": seen.main_pid,
-        "executable": seen.exe, "executable-digest": seen.exe_digest,
+        "active-state": state.active_state, "sub-state": state.sub_state, "result": state.result,
+        "invocation": state.invocation, "restarts": state.restarts, "main-pid": state.main_pid,
+        "executable": state.exe, "executable-digest": state.exe_digest,
     });
     let unit = &helper.target.unit;
-    if seen.queued {
+    if state.queued {
         let says = format!("K3s has not started: systemd is waiting for the units ordered before {unit}");
         return GateResult::NotYet { says, evidence };
     }
-    if seen.active_state != "active" {
-        let says = describe_inactive(&seen.active_state, &seen.sub_state, &seen.result, expected.invocation.is_some());
-        let is_over = matches!(seen.active_state.as_str(), "failed" | "inactive" | "deactivating")
+    if state.active_state != "active" {
+        let says =
+            describe_inactive(&state.active_state, &state.sub_state, &state.result, expected.invocation.is_some());
+        let is_failure = matches!(state.active_state.as_str(), "failed" | "inactive" | "deactivating")
             // After a boot the network may come up later than K3s, which then fails and is started again.
-            || (seen.sub_state == "auto-restart" && !expected.rebooted)
-            || (expected.invocation.is_some() && seen.active_state == "activating");
-        return if is_over { GateResult::No { says, evidence } } else { GateResult::NotYet { says, evidence } };
+            || (state.sub_state == "auto-restart" && !expected.rebooted)
+            || (expected.invocation.is_some() && state.active_state == "activating");
+        return if is_failure { GateResult::No { says, evidence } } else { GateResult::NotYet { says, evidence } };
     }
     // systemd assigns a new invocation ID to each start. Its restart count is not a reliable signal, because after a
     // boot K3s may have failed until the network was up.
     if let Some(started) = &expected.invocation
-        && seen.invocation != *started
+        && state.invocation != *started
     {
-        let says = format!("K3s restarted unexpectedly (automatic restarts by systemd: {})", seen.restarts);
+        let says = format!("K3s restarted unexpectedly (automatic restarts by systemd: {})", state.restarts);
         return GateResult::No { says, evidence };
     }
     if let Some(hash) = &expected.data_hash
-        && seen.data_hash.as_ref() != Some(hash)
+        && state.data_hash.as_ref() != Some(hash)
     {
         let says = format!(
             "K3s is not running the expected binary: it runs {} instead of the one in data/{hash}",
-            seen.exe.as_deref().unwrap_or("an unknown executable")
+            state.exe.as_deref().unwrap_or("an unknown executable")
         );
         // The K3s binary first extracts the actual executable under data/ and then runs it. With `Type=exec`, systemd
         // reports the unit as active before that happens.
-        return if seen.data_hash.is_some() {
+        return if state.data_hash.is_some() {
             GateResult::No { says, evidence }
         } else {
             GateResult::NotYet { says, evidence }
         };
     }
-    if let (Some(wanted), Some(is)) = (expected.executable, seen.exe_digest)
-        && wanted != is
+    if let (Some(wanted), Some(actual)) = (expected.executable, state.exe_digest)
+        && wanted != actual
     {
         return GateResult::No {
-            says: format!("K3s is not running the staged binary: its digest is {is} instead of {wanted}"),
+            says: format!("K3s is not running the staged binary: its digest is {actual} instead of {wanted}"),
             evidence,
         };
     }

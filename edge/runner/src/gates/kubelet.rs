@@ -30,39 +30,42 @@ pub async fn ask(
         (Err(error), _) | (_, Err(error)) => return unchecked("The kubelet", error),
     };
     let here = Moment { wall: clock.wall(), since_boot: clock.since_boot() };
-    let Ok(seen) = helper.observe(cluster).await else {
+    let Ok(observation) = helper.observe(cluster).await else {
         return GateResult::not_yet(format!("The state of the K3s service on {node} could not be read"));
     };
     // The lease's timestamp comes from the node's clock. The node may be another machine, so use its clock for all comparisons.
-    let Some(now) = timestamp(seen.wall) else {
+    let Some(now) = timestamp(observation.wall) else {
         return GateResult::not_yet(format!("The clock on {node} could not be read"));
     };
     let begun = if expected.rebooted {
-        now.checked_sub(signed(seen.uptime)).ok()
+        now.checked_sub(signed(observation.uptime)).ok()
     } else {
         start_by_node_clock(expected, here, now)
     };
-    let renewed = lease.is_some_and(|at| match begun {
+    let is_renewed = lease.is_some_and(|at| match begun {
         Some(begun) => at > begun,
         None => time_between(at, now) <= LEASE,
     });
     let expected_version = expected.version.tag();
-    let reported = version.as_deref() == Some(expected_version.as_str());
+    let has_expected_version = version.as_deref() == Some(expected_version.as_str());
     // How long K3s took to start. Unlike systemd's READY, this means the same on every server.
-    let up_after = lease.zip(begun).filter(|_| renewed).map(|(at, begun)| time_between(begun, at));
-    let containerd = seen.containerd;
+    let up_after = match (lease, begun) {
+        (Some(at), Some(begun)) if is_renewed => Some(time_between(begun, at)),
+        _ => None,
+    };
+    let containerd = observation.containerd;
     let evidence = json!({
-        "lease-renewed": renewed, "lease": lease, "start-begun": begun, "ready": expected.ready,
+        "lease-renewed": is_renewed, "lease": lease, "start-begun": begun, "ready": expected.ready,
         "kubelet-version": version, "expected-version": expected_version, "containerd-answers": containerd,
         "up-after": up_after,
     });
-    if renewed && reported {
+    if is_renewed && has_expected_version {
         return GateResult::Yes {
             says: format!("The kubelet on {node} renewed its lease and reports {expected_version}"),
             evidence,
         };
     }
-    let says = if renewed {
+    let says = if is_renewed {
         format!(
             "The kubelet on {node} reports {} instead of {expected_version}",
             version.as_deref().unwrap_or("no version")
@@ -82,17 +85,21 @@ struct Moment {
     since_boot: Span,
 }
 
-/// Returns when the start of K3s began according to the node's clock, which currently shows `there`.
+/// Returns when the start of K3s began according to the node's clock, which currently shows `node_now`.
 ///
 /// The clock of either machine may have been adjusted since. The elapsed time is therefore taken from this machine's
 /// boot clock, unless this machine has rebooted.
-fn start_by_node_clock(expected: &Expectation, here: Moment, there: jiff::Timestamp) -> Option<jiff::Timestamp> {
+fn start_by_node_clock(
+    expected: &Expectation,
+    local_now: Moment,
+    node_now: jiff::Timestamp,
+) -> Option<jiff::Timestamp> {
     match expected.start_begun_since_boot {
         Some(begun) => {
-            let passed = here.since_boot.as_millis().saturating_sub(begun.as_millis());
-            there.checked_sub(signed(Span::millis(passed))).ok()
+            let passed = local_now.since_boot.as_millis().saturating_sub(begun.as_millis());
+            node_now.checked_sub(signed(Span::millis(passed))).ok()
         }
-        None => expected.start_begun.and_then(|begun| begun.checked_add(there.duration_since(here.wall)).ok()),
+        None => expected.start_begun.and_then(|begun| begun.checked_add(node_now.duration_since(local_now.wall)).ok()),
     }
 }
 

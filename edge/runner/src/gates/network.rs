@@ -35,7 +35,7 @@ pub struct State {
 /// Tracks which targets are due for a connection test.
 #[derive(Default)]
 pub struct Schedule {
-    /// `None` stands for all targets.
+    /// The targets to test at the next attempt. `None` stands for all targets.
     pub(super) unanswered: Option<BTreeSet<String>>,
     /// The targets that do not answer, and that their owners have changed.
     excused: BTreeSet<String>,
@@ -44,8 +44,10 @@ pub struct Schedule {
 }
 
 impl Schedule {
+    /// Returns the targets to test now. `reached` are those that responded at the baseline.
     fn due(&mut self, reached: &BTreeSet<String>) -> &mut BTreeSet<String> {
-        let (due, now) = (self.unanswered.get_or_insert_with(|| reached.clone()), Instant::now());
+        let due = self.unanswered.get_or_insert_with(|| reached.clone());
+        let now = Instant::now();
         let (at, pause) = *self.pods_due.get_or_insert((now + FIRST_PAUSE, FIRST_PAUSE));
         if now >= at {
             due.extend(reached.iter().filter(|name| name.starts_with(PODS_ON)).cloned());
@@ -63,18 +65,19 @@ pub async fn ask(
     schedule: &mut Schedule,
     expected: &Expectation,
 ) -> GateResult {
-    let before = expected.start_begun.is_some().then_some(&expected.reached);
+    let is_baseline = expected.start_begun.is_none();
+    let before = if is_baseline { None } else { Some(&expected.reached) };
     // If the previous version cannot reach a kubelet either, a further rollback would not help.
-    let asked = if expected.goes_back {
+    let kubelet_results = if expected.goes_back {
         Ok(Vec::new())
     } else {
         reach_kubelets(cluster, node, &mut state.server_apis, before).await
     };
-    let kubelets = match asked {
+    let kubelets = match kubelet_results {
         Ok(kubelets) => kubelets,
         Err(why) => return unchecked("Network connectivity", why),
     };
-    if expected.start_begun.is_none() {
+    if is_baseline {
         return match reach(helper, cluster, None).await {
             Ok((mut reached, _)) => {
                 reached.extend(kubelets.into_iter().filter(|(_, why)| why.is_none()).map(|(name, _)| name));
@@ -168,6 +171,8 @@ async fn reach(
         Ok(_) => return Err("unexpected response from the helper".to_owned()),
         Err(error) => return Err(error.to_string()),
     };
+    // The helper returns one error per address, which is empty on success. One reachable address is enough for a
+    // target.
     let mut why = why.into_iter();
     let (mut reached, mut missing) = (Vec::new(), Vec::new());
     for target in &targets {

@@ -1,3 +1,6 @@
+//! The health check `objects`, for rehearsals and drills. It compares *censuses*: lists of all objects that the clone's
+//! API serves.
+
 use std::time::Duration;
 
 use belay_facts::Span;
@@ -44,7 +47,8 @@ pub async fn ask(cluster: &mut ClusterAccess, clone: &mut Rehearsing, state: &mu
     state.missing_since = None;
     let (objects, kinds) = (census.objects().count(), census.kinds.len());
     if clone.phase == Phase::Old {
-        (clone.seen.objects.stored, clone.old) = (objects as u64, census);
+        clone.seen.objects.stored = objects as u64;
+        clone.old = census;
         clone.seen.notes.extend(problems);
     } else if !problems.is_empty() {
         let says = match clone.phase {

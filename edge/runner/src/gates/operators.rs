@@ -1,4 +1,5 @@
-//! Tests the operators in the soak. A pod that has replaced another is watched until its end.
+//! Tests during the soak that the operators can start on the new version. Belay either starts a copy of an operator's
+//! pod, or replaces the pod. A replacement, called a *successor*, is watched until the soak ends.
 
 use std::time::Duration;
 
@@ -26,7 +27,7 @@ pub struct Restarted {
     /// Whether no later server restarts the operators again.
     is_final: bool,
     /// Whether no other health check has run since the restarts.
-    is_fresh: bool,
+    needs_another_round: bool,
 }
 
 /// Evaluates the results of [`restart`].
@@ -39,19 +40,19 @@ pub async fn ask(cluster: &mut ClusterAccess, state: Option<&mut Restarted>, exp
         Ok(api) => api,
         Err(error) => return unchecked("The operators", error),
     };
-    let mut unsettled = None;
+    let mut unready_pod = None;
     for mut successor in std::mem::take(&mut restarted.successors) {
         match successor.works(&api).await {
             Ok(works) => {
-                unsettled = unsettled.or((!works).then(|| successor.pod.clone()));
+                if !works && unready_pod.is_none() {
+                    unready_pod = Some(successor.pod.clone());
+                }
                 restarted.successors.push(successor);
             }
             Err(outcome) => {
-                restarted
-                    .restarts
-                    .iter_mut()
-                    .filter(|it| it.workload == successor.workload)
-                    .for_each(|it| it.outcome = outcome.clone());
+                for restart in restarted.restarts.iter_mut().filter(|it| it.workload == successor.workload) {
+                    restart.outcome = outcome.clone();
+                }
             }
         }
     }
@@ -61,13 +62,14 @@ pub async fn ask(cluster: &mut ClusterAccess, state: Option<&mut Restarted>, exp
         let says = format!("{workload} starts on the previous version, but not on {}: {why}", expected.version);
         return GateResult::No { says, evidence };
     }
-    if let Some(pod) = unsettled {
+    if let Some(pod) = unready_pod {
         return GateResult::Working { says: format!("pod {pod} has not stayed ready yet") };
-    } else if std::mem::take(&mut restarted.is_fresh) {
+    } else if std::mem::take(&mut restarted.needs_another_round) {
         return GateResult::Working { says: "repeating all health checks after the operator tests".to_owned() };
     }
-    let own = restarted.restarts.iter().filter(|_| restarted.is_final);
-    let open: Vec<LeftOpen> = expected.restarts.iter().chain(own).filter_map(Restart::left_open).collect();
+    // A later server repeats the tests, so only the last one reports its unresolved results.
+    let final_restarts: &[Restart] = if restarted.is_final { &restarted.restarts } else { &[] };
+    let open: Vec<LeftOpen> = expected.restarts.iter().chain(final_restarts).filter_map(Restart::left_open).collect();
     if open.is_empty() {
         return GateResult::Yes { says: "The operators start on the new version".to_owned(), evidence };
     }
@@ -101,7 +103,8 @@ pub(super) async fn restart(
                 return Ok(());
             }
         };
-    let ended = loop {
+    // `Ok(false)` means that K3s has exited, which the health check `invocation` reports.
+    let is_completed = loop {
         // If another process has taken over the node, that process cleans up the pods.
         helper.renew_lease(cluster).await?;
         let doing = format!("testing operators: {} of {} done", round.done.len(), workloads.len());
@@ -119,7 +122,7 @@ pub(super) async fn restart(
     };
     // The health check `workloads` and the end of the run try again.
     let _ = tokio::time::timeout(UNDO_TIMEOUT, round.end()).await;
-    if !ended? {
+    if !is_completed? {
         return Ok(());
     }
     // A controller may report problems right after its restart, so the grace period starts again.
@@ -134,11 +137,12 @@ pub(super) async fn restart(
         };
         recorder.note(format!("{what}: {}", started.join(", ")))?;
     }
-    *state = Some(Restarted { restarts: round.done, successors: round.successors, is_final, is_fresh: true });
+    *state =
+        Some(Restarted { restarts: round.done, successors: round.successors, is_final, needs_another_round: true });
     Ok(())
 }
 
-/// Also returns whether the round only starts copies.
+/// Creates the round of tests, and returns whether it only starts copies.
 async fn begin_round(
     cluster: &mut ClusterAccess,
     node: &str,

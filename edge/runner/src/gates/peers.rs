@@ -1,3 +1,5 @@
+//! The health check `peers`: checks that a restarted server still shares its datastore with the other servers.
+
 use std::collections::BTreeMap;
 
 use belay_engine::Peer;
@@ -38,25 +40,25 @@ pub async fn ask(
     if !node.has_etcd {
         return ask_without_etcd(cluster, &node.name, state).await;
     }
-    let own = match helper.etcd_status(cluster).await {
-        Ok(own) => own,
+    let local_etcd = match helper.etcd_status(cluster).await {
+        Ok(local_etcd) => local_etcd,
         Err(why) => return unchecked("Cluster membership", why),
     };
     let peers = servers.ask_members(&cluster.before).await;
     let names: Vec<&String> = peers.iter().map(|(name, _)| name).collect();
-    let evidence = json!({ "etcd": own.cluster, "servers": names });
-    match other_cluster(&own, &peers) {
+    let evidence = json!({ "etcd": local_etcd.cluster, "servers": names });
+    match other_cluster(&local_etcd, &peers) {
         Some(says) => return GateResult::No { says, evidence },
-        None if own.healthy != Some(true) => return GateResult::not_yet("etcd on this server is not healthy"),
+        None if local_etcd.healthy != Some(true) => return GateResult::not_yet("etcd on this server is not healthy"),
         None => {}
     }
     // Another server that is unreachable or down is no reason to roll this one back. No other server is stopped in the meantime.
-    let (silent, well): (Vec<&Peer>, Vec<&Peer>) = peers.iter().partition(|(_, etcd)| etcd.is_err());
-    if let ([(name, Err(why)), ..], []) = (silent.as_slice(), well.as_slice()) {
+    let (unresponsive, responsive): (Vec<&Peer>, Vec<&Peer>) = peers.iter().partition(|(_, etcd)| etcd.is_err());
+    if let ([(name, Err(why)), ..], []) = (unresponsive.as_slice(), responsive.as_slice()) {
         return GateResult::not_yet(format!("No other etcd member is reachable; {name} is not responding: {why}"));
     }
-    let silent: Vec<&str> = silent.iter().map(|(name, _)| name.as_str()).collect();
-    match unheard_nodes(cluster, &node.name, state, &silent).await {
+    let unresponsive: Vec<&str> = unresponsive.iter().map(|(name, _)| name.as_str()).collect();
+    match unheard_nodes(cluster, &node.name, state, &unresponsive).await {
         Ok(unheard) if unheard.is_empty() => {}
         Ok(unheard) => {
             return GateResult::not_yet(format!(
@@ -66,11 +68,15 @@ pub async fn ask(
         }
         Err(why) => return unchecked("Cluster membership", why),
     }
-    let others = if silent.is_empty() { String::new() } else { format!(", but {} did not respond", silent.join(", ")) };
+    let others = if unresponsive.is_empty() {
+        String::new()
+    } else {
+        format!(", but {} did not respond", unresponsive.join(", "))
+    };
     GateResult::Yes {
         says: format!(
             "{} servers are in the same etcd cluster, and the other nodes send heartbeats{others}",
-            well.len() + 1
+            responsive.len() + 1
         ),
         evidence,
     }
@@ -78,11 +84,11 @@ pub async fn ask(
 
 /// This server sees the writes of other servers only if it shares their datastore. One such server is enough, because a
 /// node that is down is no reason to roll this one back.
-async fn ask_without_etcd(cluster: &mut ClusterAccess, own: &str, state: &mut State) -> GateResult {
+async fn ask_without_etcd(cluster: &mut ClusterAccess, this_node: &str, state: &mut State) -> GateResult {
     let nodes = cluster.before.cluster.iter().flat_map(|cluster| &cluster.nodes);
     let others: Vec<String> =
-        nodes.filter(|it| it.ready && it.is_server() && it.name != own).map(|it| it.name.clone()).collect();
-    match unheard_nodes(cluster, own, state, &[]).await {
+        nodes.filter(|it| it.ready && it.is_server() && it.name != this_node).map(|it| it.name.clone()).collect();
+    match unheard_nodes(cluster, this_node, state, &[]).await {
         Ok(unheard) => match others.iter().find(|name| !unheard.contains(name)) {
             Some(name) => GateResult::Yes { says: format!("This server sees writes from {name}"), evidence: json!({}) },
             None if others.is_empty() => {
@@ -114,19 +120,21 @@ fn other_cluster(own: &EtcdFacts, peers: &[Peer]) -> Option<String> {
 /// Servers that do not respond to Belay are ignored.
 async fn unheard_nodes(
     cluster: &mut ClusterAccess,
-    own: &str,
+    this_node: &str,
     state: &mut State,
-    silent: &[&str],
+    unresponsive: &[&str],
 ) -> Result<Vec<String>, String> {
     let api = cluster.api().await.map_err(|error| error.to_string())?;
-    let now = api.leases_renewed().await.map_err(|error| error.to_string())?;
-    let Some(then) = &state.leases else {
-        state.leases = Some(now);
+    let current_leases = api.leases_renewed().await.map_err(|error| error.to_string())?;
+    let Some(leases_at_start) = &state.leases else {
+        state.leases = Some(current_leases);
         return Err("waiting for heartbeats from the other nodes".to_owned());
     };
     let known = cluster.before.cluster.iter().flat_map(|cluster| &cluster.nodes);
-    let others = known.filter(|node| node.ready && node.name != own && !silent.contains(&node.name.as_str()));
-    let mut unheard: Vec<&KubeNode> = others.filter(|node| now.get(&node.name) == then.get(&node.name)).collect();
+    let others =
+        known.filter(|node| node.ready && node.name != this_node && !unresponsive.contains(&node.name.as_str()));
+    let mut unheard: Vec<&KubeNode> =
+        others.filter(|node| current_leases.get(&node.name) == leases_at_start.get(&node.name)).collect();
     // An agent may have left the cluster. A missing server may mean that this one has another datastore.
     if unheard.iter().any(|node| !node.is_server()) {
         let present = api.kube_nodes().await.map_err(|error| error.to_string())?;

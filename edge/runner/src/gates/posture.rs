@@ -1,3 +1,6 @@
+//! The health check `posture`: compares the node's security settings (flags, open ports, key files and administrators)
+//! with those before the upgrade.
+
 use std::time::Duration;
 
 use belay_cluster::ClusterError;
@@ -14,7 +17,7 @@ use crate::session::{ClusterAccess, NodeHelper, NodeInfo};
 mod reading;
 
 /// A failure must be confirmed by a second reading after this delay, because a port may be open only briefly.
-const SECOND_LOOK: Duration = Duration::from_secs(1);
+const CONFIRMATION_DELAY: Duration = Duration::from_secs(1);
 
 /// Checks that the new version has no security regression that requires a rollback. Before K3s stops, this only records
 /// the posture (ADR 0038).
@@ -54,7 +57,7 @@ pub async fn ask(
                 };
             }
         }
-        tokio::time::sleep(SECOND_LOOK).await;
+        tokio::time::sleep(CONFIRMATION_DELAY).await;
     }
 }
 

@@ -26,19 +26,23 @@ pub async fn accept_stable_restart(
     expected: &mut Expectation,
     recorder: &mut Recorder,
 ) -> StepResult<()> {
-    let Some(started) = expected.invocation.clone().filter(|_| expected.goes_back) else { return Ok(()) };
+    if !expected.goes_back {
+        return Ok(());
+    }
+    let Some(original_invocation) = expected.invocation.clone() else { return Ok(()) };
     let began = Instant::now();
+    // The invocation ID of the restarted K3s, and when it was first seen active.
     let mut running: Option<(String, Instant)> = None;
     loop {
         session.renew_lease().await?;
-        let Ok(seen) = session.observe().await else { return Ok(()) };
-        let is_active = seen.active_state == "active";
+        let Ok(unit) = session.observe().await else { return Ok(()) };
+        let is_active = unit.active_state == "active";
         match &running {
             // systemd counts from the rollback's start of K3s, so all attempts of this step together accept one restart.
-            _ if seen.restarts > 1 => return Ok(()),
-            Some((invocation, _)) if !is_active || *invocation != seen.invocation => return Ok(()),
+            _ if unit.restarts > 1 => return Ok(()),
+            Some((invocation, _)) if !is_active || *invocation != unit.invocation => return Ok(()),
             Some((_, since)) if since.elapsed() >= STABLE_FOR.duration() => {
-                expected.invocation = Some(seen.invocation);
+                expected.invocation = Some(unit.invocation);
                 let says =
                     format!("K3s restarted after the rollback, and then stayed up for {} s", STABLE_FOR.as_seconds());
                 return Ok(recorder.note(says)?);
@@ -48,9 +52,9 @@ pub async fn accept_stable_restart(
                 Span::from(since.elapsed()).as_millis(),
                 STABLE_FOR.as_millis(),
             ),
-            None if is_active && seen.invocation == started => return Ok(()),
-            None if is_active => running = Some((seen.invocation, Instant::now())),
-            None if seen.active_state != "activating" => return Ok(()),
+            None if is_active && unit.invocation == original_invocation => return Ok(()),
+            None if is_active => running = Some((unit.invocation, Instant::now())),
+            None if unit.active_state != "activating" => return Ok(()),
             None if began.elapsed() >= step.deadline.duration() => return Ok(()),
             None => recorder.set_activity("K3s has exited; waiting for systemd to restart it"),
         }

@@ -25,23 +25,25 @@ pub async fn unstarted_workloads(
     node: &str,
     recorder: &Recorder,
 ) -> Result<Vec<LeftOpen>, Fault> {
-    let (mut fewest, mut progressed) = (usize::MAX, Instant::now());
+    let mut fewest_unready = usize::MAX;
+    let mut last_progress_at = Instant::now();
     loop {
         helper.renew_lease(cluster).await?;
         let pods = async { cluster.api().await?.unready_pods().await }.await;
         let pods =
-            pods.map(|pods| pods.into_iter().filter(|pod| counts(&cluster.before, node, pod)).collect::<Vec<_>>());
+            pods.map(|pods| pods.into_iter().filter(|pod| is_reported(&cluster.before, node, pod)).collect::<Vec<_>>());
         let mut limit = WAIT_FOR_SLOW;
         if let Ok(pods) = &pods {
-            if pods.len() < fewest {
-                (fewest, progressed) = (pods.len(), Instant::now());
+            if pods.len() < fewest_unready {
+                fewest_unready = pods.len();
+                last_progress_at = Instant::now();
             }
             if pods.iter().all(|pod| pod.stuck.is_some()) {
                 limit = if pods.is_empty() { Duration::ZERO } else { WAIT_FOR_STUCK };
             }
             recorder.set_activity(&format!("waiting for the restored pods: {} not ready", pods.len()));
         }
-        if progressed.elapsed() >= limit || recorder.halt_reason().is_some() {
+        if last_progress_at.elapsed() >= limit || recorder.halt_reason().is_some() {
             return Ok(pods.map_or_else(|error| vec![unknown(&error)], |pods| by_workload(&pods)));
         }
         tokio::time::sleep(POLL).await;
@@ -51,12 +53,12 @@ pub async fn unstarted_workloads(
 /// Pods on a node that is down are ignored, because the report lists that node separately. So is a workload that was
 /// already unhealthy, unless the kubelet cannot even create its container, for example because a volume's directory is
 /// missing.
-fn counts(facts: &Facts, node: &str, pod: &UnreadyPod) -> bool {
+fn is_reported(facts: &Facts, node: &str, pod: &UnreadyPod) -> bool {
     let Some(before) = &facts.cluster else { return true };
-    let is_left_out = |name: &String| before.nodes.iter().any(|node| node.name == *name && !node.ready);
+    let was_not_ready = |name: &String| before.nodes.iter().any(|node| node.name == *name && !node.ready);
     let was_unhealthy =
         before.workloads.iter().flatten().any(|it| it.ready < it.desired && full_name(it) == pod.workload);
-    let is_node_down = pod.node.as_ref().is_some_and(|name| name != node && is_left_out(name));
+    let is_node_down = pod.node.as_ref().is_some_and(|name| name != node && was_not_ready(name));
     !is_node_down && (!was_unhealthy || matches!(pod.stuck, Some(Stuck::NoContainer { .. })))
 }
 

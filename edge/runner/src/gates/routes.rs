@@ -3,6 +3,9 @@
 //! Pods can be healthy while the ingress controller has lost their routes. Belay therefore requests every route from
 //! the load balancer, as a client would. The step `baseline` determines which routes respond, and only those are
 //! checked later.
+//!
+//! In names, a *site* is an Ingress route, and a *place* is its host and path. A *protected* route refuses anonymous
+//! clients.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -39,7 +42,8 @@ pub async fn ask(
     state: &mut State,
     expected: &Expectation,
 ) -> GateResult {
-    if expected.start_begun.is_none() {
+    let is_baseline = expected.start_begun.is_none();
+    if is_baseline {
         return find_answering_sites(link, cluster, node).await;
     }
     if expected.sites.is_empty() {
@@ -64,13 +68,13 @@ pub async fn ask(
         return GateResult::Working { says: format!("probing {} Ingress routes", watch.known().len()) };
     }
     let reports = watch.report();
-    let counts = |watched: &&WatchedSite| expected.sites.iter().any(|known| known.site.url == watched.url);
+    let is_in_baseline = |watched: &&WatchedSite| expected.sites.iter().any(|known| known.site.url == watched.url);
     let failing: Vec<WatchedSite> =
-        unexcused_failures(cluster, expected).await.iter().filter(counts).cloned().collect();
+        unexcused_failures(cluster, expected).await.iter().filter(is_in_baseline).cloned().collect();
     if failing.is_empty() {
         let tested = reports
             .iter()
-            .filter(counts)
+            .filter(is_in_baseline)
             .filter(|site| site.now.is_some() && !site.is_worse() && !site.is_untested())
             .count();
         return GateResult::Yes { says: format!("{tested} Ingress routes respond as before"), evidence: json!({}) };
@@ -164,34 +168,34 @@ async fn find_answering_sites(link: &Link, cluster: &mut ClusterAccess, node: &s
 /// Each host and path is tried on every port, so it is mentioned only if it responds on none.
 fn describe_baseline(candidates: &[Candidate], known: &[KnownSite]) -> String {
     let urls: BTreeSet<&String> = known.iter().map(|known| &known.site.url).collect();
-    let answers =
+    let responds =
         |candidate: &&Candidate| ["http", "https"].iter().any(|scheme| urls.contains(&candidate.site(scheme).url));
-    let answering: BTreeSet<&Place> = candidates.iter().filter(answers).map(|candidate| &candidate.place).collect();
+    let answering: BTreeSet<&Place> = candidates.iter().filter(responds).map(|candidate| &candidate.place).collect();
     let named = candidates.iter().map(|candidate| &candidate.place).filter(|place| !place.host.is_empty());
     let silent: BTreeSet<String> = named.filter(|place| !answering.contains(place)).map(Place::to_string).collect();
-    let well = format!(
+    let summary = format!(
         "{} {}",
         known.len(),
         if known.len() == 1 { "Ingress route responds" } else { "Ingress routes respond" }
     );
     if silent.is_empty() {
-        return well;
+        return summary;
     }
-    format!("{well}; not monitored, because they are not responding now: {}", Vec::from_iter(silent).join(", "))
+    format!("{summary}; not monitored, because they are not responding now: {}", Vec::from_iter(silent).join(", "))
 }
 
 /// The addresses of a node, as the cluster knew them before the run.
 fn node_addresses(before: &Facts, name: &str) -> Vec<IpAddr> {
     let nodes = before.cluster.iter().flat_map(|cluster| &cluster.nodes);
-    let own = nodes.filter(|node| node.name == name).flat_map(KubeNode::addresses);
-    own.filter_map(|address| address.parse().ok()).collect()
+    let addresses_of_node = nodes.filter(|node| node.name == name).flat_map(KubeNode::addresses);
+    addresses_of_node.filter_map(|address| address.parse().ok()).collect()
 }
 
 /// Lists the hosts and paths of every endpoint, for each of its addresses that this node probes.
-fn candidates(published: &Published, own: &[IpAddr]) -> Vec<Candidate> {
+fn candidates(published: &Published, addresses_of_node: &[IpAddr]) -> Vec<Candidate> {
     let mut candidates = Vec::new();
     for endpoint in &published.endpoints {
-        for address in nearest_addresses(endpoint, own) {
+        for address in nearest_addresses(endpoint, addresses_of_node) {
             for place in published.places_at(endpoint) {
                 candidates.push(Candidate {
                     objects: published.objects_at(endpoint, &place),
@@ -231,9 +235,9 @@ impl Candidate {
 /// Traefik returns 404 for https on its http port. Other servers return 400 for http on their https port.
 fn uses_https(by_https: Option<&SiteAnswer>, by_http: Option<&SiteAnswer>) -> bool {
     let is_good = |answer: Option<&SiteAnswer>| answer.is_some_and(SiteAnswer::is_good);
-    let is_misled = by_http.is_some_and(|answer| answer.status == Some(400));
+    let rejects_plain_http = by_http.is_some_and(|answer| answer.status == Some(400));
     let has_status = by_https.is_some_and(|answer| answer.status.is_some());
-    is_good(by_https) || has_status && (is_misled || !is_good(by_http))
+    is_good(by_https) || has_status && (rejects_plain_http || !is_good(by_http))
 }
 
 /// Returns the routes that gave the same kind of successful response twice, and the other routes with their responses.
@@ -246,7 +250,8 @@ async fn ask_twice(
     let client = Arc::new(site_client(link, endpoints).await?);
     let secure: Vec<Site> = candidates.iter().map(|candidate| candidate.site("https")).collect();
     let plain: Vec<Site> = candidates.iter().map(|candidate| candidate.site("http")).collect();
-    let (by_https, by_http) = (client.ask_all(&secure).await, client.ask_all(&plain).await);
+    let by_https = client.ask_all(&secure).await;
+    let by_http = client.ask_all(&plain).await;
     let (mut sites, mut first) = (Vec::new(), Vec::new());
     for ((secure, by_https), (plain, by_http)) in secure.into_iter().zip(by_https).zip(plain.into_iter().zip(by_http)) {
         let (site, answer) =
@@ -259,8 +264,10 @@ async fn ask_twice(
     let repeated: Vec<Site> =
         sites.iter().zip(&first).filter(|(_, it)| !is_refusal(it)).map(|(site, _)| site.clone()).collect();
     let mut answers = client.ask_all(&repeated).await.into_iter();
-    let second: Vec<_> =
-        first.iter().map(|it| if is_refusal(it) { it.clone() } else { answers.next().flatten() }).collect();
+    let mut second = Vec::new();
+    for answer in &first {
+        second.push(if is_refusal(answer) { answer.clone() } else { answers.next().flatten() });
+    }
     let (mut known, mut failing) = (Vec::new(), Vec::new());
     for ((site, answers), candidate) in sites.into_iter().zip(first.into_iter().zip(second)).zip(candidates) {
         match answers {

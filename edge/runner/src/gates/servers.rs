@@ -20,10 +20,10 @@ pub async fn all_have_version(
 /// The other servers that do not run the expected version yet.
 pub fn behind<'a>(
     nodes: &'a [KubeNode],
-    own: &'a str,
+    this_node: &'a str,
     expected: &'a Expectation,
 ) -> impl Iterator<Item = &'a KubeNode> {
-    servers(nodes).filter(move |server| server.name != own && !has_version(server, expected))
+    servers(nodes).filter(move |server| server.name != this_node && !has_version(server, expected))
 }
 
 /// Whether a server had the expected version before this run, because an earlier one stopped halfway.

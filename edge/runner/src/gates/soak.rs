@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::waiting::Waiting;
 use super::{
     Expectation, GateResult, GateStates, SinceStart, ask_once, ask_until_yes, connection_lost, ensure_node_stays_up,
-    give_up, record_failed_gate,
+    record_failed_gate, verdict_if_stalled,
 };
 use crate::records::recorder::Recorder;
 use crate::records::step_error::StepResult;
@@ -25,7 +25,7 @@ use crate::session::Session;
 /// How long a health check that has not passed may wait without progress. The step `gate` uses the same limit.
 pub(super) const PROGRESS_LIMIT: Span = Span::seconds(180);
 /// How many attempts to remove the spare DNS pod from its Service may fail.
-const MAX_REFUSALS: u32 = 30;
+const MAX_FAILED_REMOVALS: u32 = 30;
 
 /// Repeats the health checks for the duration of the soak, and until the work that the new version started has
 /// finished. A single failure ends the soak; a single slow response does not.
@@ -38,24 +38,25 @@ pub async fn soak(
 ) -> StepResult<SoakProof> {
     let length = step.length.unwrap_or(Span::ZERO);
     let mut expected = expected.clone();
-    all_say_yes(session, gate_states, step, &expected, recorder).await?;
+    wait_for_first_pass(session, gate_states, step, &expected, recorder).await?;
     // If the node has rebooted since the start, K3s has a new invocation ID. From now on, that invocation must keep running.
     if expected.invocation.is_none()
-        && let Ok(seen) = session.observe().await
+        && let Ok(unit) = session.observe().await
     {
-        expected.invocation = Some(seen.invocation);
+        expected.invocation = Some(unit.invocation);
     }
     let began = Instant::now();
     let mut rounds: u64 = 0;
     let mut pending = Pending::default();
-    let mut refusals = 0;
+    let mut failed_removals = 0;
     loop {
-        let working = ask_round(session, gate_states, (step, began), &expected, recorder, &mut pending).await?;
+        let ongoing_work = ask_round(session, gate_states, (step, began), &expected, recorder, &mut pending).await?;
         rounds += 1;
-        let passed = Span::from(began.elapsed());
-        if passed >= length && working.is_none() {
+        let elapsed = Span::from(began.elapsed());
+        if elapsed >= length && ongoing_work.is_none() {
             // The spare pod may have hidden that the new CoreDNS does not respond, so one more round runs without it.
             match session.retire_spare_pods().await {
+                // No spare pod was serving, so the soak is complete.
                 Ok(false) => {
                     ask_rare_probes(session, gate_states, step, &expected, recorder).await?;
                     let mut impact = Impact { left_open: pending.left_open, ..Impact::default() };
@@ -67,10 +68,10 @@ pub async fn soak(
                     impact.posture = compare_posture(session, gate_states, step, &expected, recorder).await?;
                     let restarts =
                         gate_states.since_start.operators.iter().flat_map(|it| it.restarts.clone()).collect();
-                    return Ok(SoakProof { rounds, restarts, soaked: passed, impact, ..SoakProof::default() });
+                    return Ok(SoakProof { rounds, restarts, soaked: elapsed, impact, ..SoakProof::default() });
                 }
                 Ok(true) => {}
-                Err(_) if refusals < MAX_REFUSALS => refusals += 1,
+                Err(_) if failed_removals < MAX_FAILED_REMOVALS => failed_removals += 1,
                 Err(error) => {
                     let message = format!("the new add-ons could not be tested without the spare pods: {error}");
                     return Err(Fault::new(FaultKind::Inconclusive, message).into());
@@ -80,13 +81,13 @@ pub async fn soak(
         if let Some(halt) = recorder.forward_halt_reason() {
             return Err(halt.fault("the soak was not finished").into());
         }
-        let doing = match working {
-            Some(working) if passed >= length => format!("soaking: {working}"),
+        let doing = match ongoing_work {
+            Some(ongoing_work) if elapsed >= length => format!("soaking: {ongoing_work}"),
             _ => "soaking: repeating all health checks".to_owned(),
         };
-        recorder.set_progress(&doing, passed.as_millis().min(length.as_millis()), length.as_millis());
-        let left = length.duration().saturating_sub(began.elapsed());
-        tokio::time::sleep(Duration::from_secs(1).min(left.max(Duration::from_millis(100)))).await;
+        recorder.set_progress(&doing, elapsed.as_millis().min(length.as_millis()), length.as_millis());
+        let remaining = length.duration().saturating_sub(began.elapsed());
+        tokio::time::sleep(Duration::from_secs(1).min(remaining.max(Duration::from_millis(100)))).await;
     }
 }
 
@@ -152,7 +153,7 @@ struct Pending {
 
 /// Waits until each health check has passed once, except `posture` and the slow ones. The soak waits for the slow ones
 /// while it runs.
-async fn all_say_yes(
+async fn wait_for_first_pass(
     session: &mut Session,
     gate_states: &mut GateStates,
     step: &Step,
@@ -176,15 +177,19 @@ async fn ask_round(
     recorder: &mut Recorder,
     pending: &mut Pending,
 ) -> StepResult<Option<String>> {
-    let mut working = None;
+    let mut ongoing_work = None;
     pending.left_open = None;
     // A private Service must not stay exposed until the end of the soak. If this read fails, the check at the end of
     // the soak decides.
     let is_exposed =
         super::posture::wider_services(&mut session.cluster, expected).await.is_ok_and(|wider| !wider.is_empty());
-    for gate in is_exposed.then_some(GateName::Posture).into_iter().chain(gates_of_round(&step.gates)) {
+    let mut gates = gates_of_round(&step.gates);
+    if is_exposed {
+        gates.insert(0, GateName::Posture);
+    }
+    for gate in gates {
         session.renew_lease().await?;
-        if gate.needs_settled_cluster() && working.is_some() && !pending.gates.contains(&gate) {
+        if gate.needs_settled_cluster() && ongoing_work.is_some() && !pending.gates.contains(&gate) {
             continue;
         } else if gate == GateName::Operators {
             let Session { helper, cluster, info, .. } = session;
@@ -204,7 +209,7 @@ async fn ask_round(
             && pending.gates.remove(&gate)
             && let Some(waiting) = &mut pending.waiting
         {
-            waiting.note_yes(&session.clock, gate);
+            waiting.note_pass(&session.clock, gate);
         }
         let (verdict, says, evidence) = match answer {
             GateResult::Yes { evidence, .. } => {
@@ -214,7 +219,7 @@ async fn ask_round(
                 continue;
             }
             GateResult::Working { says } => {
-                working.get_or_insert(says);
+                ongoing_work.get_or_insert(says);
                 continue;
             }
             GateResult::No { says, evidence } => {
@@ -227,8 +232,9 @@ async fn ask_round(
             GateResult::NotYet { says, evidence } => {
                 pending.gates.insert(gate);
                 let waiting = pending.waiting.get_or_insert_with(|| Waiting::begin(&session.clock, PROGRESS_LIMIT));
-                let Some((verdict, says)) = give_up(session, gate, waiting, (&says, &evidence)).await? else {
-                    working = Some(says);
+                let Some((verdict, says)) = verdict_if_stalled(session, gate, waiting, (&says, &evidence)).await?
+                else {
+                    ongoing_work = Some(says);
                     continue;
                 };
                 (verdict, says, evidence)
@@ -240,7 +246,7 @@ async fn ask_round(
     if pending.gates.is_empty() {
         pending.waiting = None;
     }
-    Ok(working)
+    Ok(ongoing_work)
 }
 
 /// The health checks of one round. `invocation` is repeated at the end, because K3s may have exited during another

@@ -51,7 +51,7 @@ impl Waiting {
     }
 
     /// Counts a passed health check as progress, so that the next one gets the full time limit.
-    pub fn note_yes(&mut self, clock: &Clock, gate: GateName) {
+    pub fn note_pass(&mut self, clock: &Clock, gate: GateName) {
         self.patience.report_progress(clock.since_boot(), &format!("gate {gate}"), 1);
     }
 
@@ -81,17 +81,17 @@ impl Waiting {
     }
 
     async fn read_work(&mut self, session: &mut Session, now: Span) {
-        let Ok(seen) = session.under_way().await else { return };
-        for work in &seen.work {
+        let Ok(startup) = session.startup_work().await else { return };
+        for work in &startup.work {
             // Add 1, so that merely starting a task counts as progress.
             self.patience.report_progress(now, &work.doing, work.done.saturating_add(1));
         }
-        self.patience.report_progress(now, "containerd answers", u64::from(seen.containerd == Some(true)));
-        self.patience.report_runtime_work(now, seen.containerd_time);
-        for process in &seen.frozen {
+        self.patience.report_progress(now, "containerd answers", u64::from(startup.containerd == Some(true)));
+        self.patience.report_runtime_work(now, startup.containerd_time);
+        for process in &startup.frozen {
             self.patience.report_blocker(now, &format!("{process} is suspended by a signal"));
         }
-        self.current_work = seen.work.into_iter().next();
+        self.current_work = startup.work.into_iter().next();
     }
 
     /// The pods of all nodes count, because the new pod of an add-on may be on any of them.
@@ -110,12 +110,16 @@ impl Waiting {
     }
 
     /// Returns why it is pointless to keep waiting for `gate`, or `None` if it may still pass.
-    pub fn no_hope(&self, clock: &Clock, gate: GateName) -> Option<StallReason> {
+    pub fn stall_reason(&self, clock: &Clock, gate: GateName) -> Option<StallReason> {
         let now = clock.since_boot();
         // A repeated error in the log counts only for the node itself. The API of a healthy cluster also repeats
         // errors.
-        let repeats = (gate == GateName::Kubelet).then(|| self.patience.lasting_complaint(now)).flatten();
-        repeats.or_else(|| self.patience.lasting_standstill(now))
+        if gate == GateName::Kubelet
+            && let Some(repeated_error) = self.patience.lasting_complaint(now)
+        {
+            return Some(repeated_error);
+        }
+        self.patience.lasting_standstill(now)
     }
 
     /// Describes what the health check is waiting for, for display: a message, the completed amount and the total.

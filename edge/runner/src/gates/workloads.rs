@@ -15,20 +15,20 @@ pub async fn ask(cluster: &mut ClusterAccess, node: &NodeInfo, expected: &Expect
         Err(error) => return unchecked("The workloads", error),
     };
     // A rollback must not fail because a volume is still being rebuilt.
-    let counts = |workload: &&Workload| !expected.goes_back || workload.kind != VOLUME;
-    let before: Vec<Workload> = expected.workloads.iter().filter(counts).cloned().collect();
+    let is_compared = |workload: &&Workload| !expected.goes_back || workload.kind != VOLUME;
+    let before: Vec<Workload> = expected.workloads.iter().filter(is_compared).cloned().collect();
     let unhealthy = find_worse(node.lacks_api, &before, &now);
-    let mut worse = Vec::new();
+    let mut regressions = Vec::new();
     if !unhealthy.is_empty() {
-        worse = worse_workloads(node.lacks_api, &before, &now, &cluster.blame(expected).await);
+        regressions = worse_workloads(node.lacks_api, &before, &now, &cluster.blame(expected).await);
     }
-    if !worse.is_empty() {
+    if !regressions.is_empty() {
         if !expected.restarts.is_empty() && !node.lacks_api {
             // A killed process may have left an old pod outside its ReplicaSet, where it does not count as ready.
             let _ = async { cluster.api().await?.end_restarts(Ending::All).await }.await;
         }
         let (subjects, states): (Vec<_>, Vec<_>) =
-            worse.into_iter().map(|workload| (workload.name, workload.says)).unzip();
+            regressions.into_iter().map(|workload| (workload.name, workload.says)).unzip();
         let details = json!({ "before": expected.workloads, "now": now });
         return GateResult::NotYet {
             says: format!("Workloads are less healthy than before: {}", states.join("; ")),

@@ -1,5 +1,8 @@
 //! The state files of automatic upgrades. Users and scheduled runs write different files, so neither overwrites the
 //! other's changes.
+//!
+//! The *switch* says whether scheduled runs are enabled, and the *memory* is what one scheduled run stores for the
+//! next. In names, a *pass* is one scheduled run.
 
 use std::fs::{File, TryLockError};
 use std::path::PathBuf;

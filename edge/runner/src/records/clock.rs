@@ -40,11 +40,11 @@ impl Clock {
     /// machine that reaches no time server within an hour of booting has to rely on its own clock.
     #[must_use]
     pub fn awaits_time_server(&self) -> bool {
-        let ask =
+        let run_timedatectl =
             || std::process::Command::new("timedatectl").args(["show", "-p", "NTP", "-p", "NTPSynchronized"]).output();
-        let is_unset = |text: &str| text.contains("NTP=yes") && text.contains("NTPSynchronized=no");
+        let is_unsynchronized = |text: &str| text.contains("NTP=yes") && text.contains("NTPSynchronized=no");
         self.since_boot() < Span::seconds(60 * 60)
-            && ask().is_ok_and(|said| is_unset(&String::from_utf8_lossy(&said.stdout)))
+            && run_timedatectl().is_ok_and(|output| is_unsynchronized(&String::from_utf8_lossy(&output.stdout)))
     }
 
     /// How long ago this process started.

@@ -27,16 +27,16 @@ impl RunDir {
     /// # Errors
     /// If the request cannot be written.
     pub fn request_halt(&self, to: Coordinator) -> Result<HaltRequest, RunError> {
-        let wish = HaltRequest { by: this_process(), to };
-        self.write("halt", &serde_json::to_vec(&wish).unwrap_or_default())?;
-        Ok(wish)
+        let request = HaltRequest { by: this_process(), to };
+        self.write("halt", &serde_json::to_vec(&request).unwrap_or_default())?;
+        Ok(request)
     }
 
     /// Returns the halt request that is addressed to `coordinator`, if there is one.
     #[must_use]
     pub fn halt_request_for(&self, coordinator: &Coordinator) -> Option<HaltRequest> {
-        let wish: HaltRequest = serde_json::from_slice(&std::fs::read(self.halt_path()).ok()?).ok()?;
-        wish.to.is_same(coordinator).then_some(wish)
+        let request: HaltRequest = serde_json::from_slice(&std::fs::read(self.halt_path()).ok()?).ok()?;
+        request.to.is_same(coordinator).then_some(request)
     }
 
     /// Removes the request, if there is one.
@@ -60,8 +60,8 @@ mod tests {
         // The kernel has given the number of a killed coordinator to this process.
         dir.request_halt(Coordinator { started: own.started + 1, ..own.clone() }).unwrap();
         assert_eq!(dir.halt_request_for(&own), None);
-        let wish = dir.request_halt(own.clone()).unwrap();
-        assert_eq!(dir.halt_request_for(&own), Some(wish));
+        let request = dir.request_halt(own.clone()).unwrap();
+        assert_eq!(dir.halt_request_for(&own), Some(request));
         dir.remove_halt_request();
         assert_eq!(dir.halt_request_for(&own), None);
         // An unfinished file is no request.

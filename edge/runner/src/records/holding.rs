@@ -48,10 +48,10 @@ impl Holding {
     /// The suggested next step for the user.
     #[must_use]
     pub fn hint(&self) -> String {
-        format!("{}. `belay status` shows the current state", self.way_on())
+        format!("{}. `belay status` shows the current state", self.next_step())
     }
 
-    fn way_on(&self) -> String {
+    fn next_step(&self) -> String {
         let run = &self.run;
         if let Some(later) = &self.later {
             return later.hint(run);
@@ -120,11 +120,11 @@ impl RunDir {
 /// Describes the last event. Nodes that have ended are ignored while the run is still unfinished on another node.
 fn last_clause<'a>(events: impl DoubleEndedIterator<Item = (Option<&'a str>, &'a Event)> + Clone) -> String {
     let is_final = |event: &Event| matches!(event, Event::End { state, .. } if *state != EndState::NeedsHuman);
-    let ended: BTreeSet<_> = events.clone().filter(|(_, event)| is_final(event)).map(|(node, _)| node).collect();
-    let is_over = events.clone().all(|(node, _)| ended.contains(&node));
-    let of_open_nodes = events.clone().rev().filter(|(node, _)| is_over || !ended.contains(node));
-    let mut telling = of_open_nodes.chain(events.rev().filter(|(_, event)| !matches!(event, Event::End { .. })));
-    telling.find_map(|(_, event)| event_clause(event)).unwrap_or_else(|| "nothing was done yet".to_owned())
+    let ended_nodes: BTreeSet<_> = events.clone().filter(|(_, event)| is_final(event)).map(|(node, _)| node).collect();
+    let is_over = events.clone().all(|(node, _)| ended_nodes.contains(&node));
+    let of_open_nodes = events.clone().rev().filter(|(node, _)| is_over || !ended_nodes.contains(node));
+    let mut newest_first = of_open_nodes.chain(events.rev().filter(|(_, event)| !matches!(event, Event::End { .. })));
+    newest_first.find_map(|(_, event)| event_clause(event)).unwrap_or_else(|| "nothing was done yet".to_owned())
 }
 
 fn event_clause(event: &Event) -> Option<String> {

@@ -24,7 +24,7 @@ pub(crate) fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, RunErr
 
 /// Replaces the file atomically, and makes its directory.
 pub(crate) fn write(path: &Path, value: &impl Serialize) -> Result<(), RunError> {
-    let made = path.parent().map_or(Ok(()), |dir| durable::create_dir(dir, 0o700));
-    let written = made.and_then(|()| durable::replace(path, &serde_json::to_vec_pretty(value)?, 0o600));
+    let dir_created = path.parent().map_or(Ok(()), |dir| durable::create_dir(dir, 0o700));
+    let written = dir_created.and_then(|()| durable::replace(path, &serde_json::to_vec_pretty(value)?, 0o600));
     written.map_err(file_error("could not write", path))
 }

@@ -10,13 +10,18 @@ use belay_facts::Digest;
 const MAX_BYTES: usize = 8 * 1024 * 1024;
 
 /// Compares file contents instead of timestamps, so it never returns a stale result.
-pub(super) struct Memo<T>(Mutex<(usize, Parsed<T>)>);
+pub(super) struct Memo<T>(Mutex<Cache<T>>);
 
-type Parsed<T> = BTreeMap<PathBuf, (Digest, T)>;
+struct Cache<T> {
+    /// The total size of all contents whose results were stored.
+    bytes: usize,
+    /// For each file, the digest of its content and the result of parsing it.
+    entries: BTreeMap<PathBuf, (Digest, T)>,
+}
 
 impl<T: Clone> Memo<T> {
     pub(super) const fn new() -> Self {
-        Self(Mutex::new((0, BTreeMap::new())))
+        Self(Mutex::new(Cache { bytes: 0, entries: BTreeMap::new() }))
     }
 
     pub(super) fn get_or_parse<E>(
@@ -25,15 +30,16 @@ impl<T: Clone> Memo<T> {
         content: &[u8],
         parse: impl FnOnce() -> Result<T, E>,
     ) -> Result<T, E> {
-        let (digest, lock) = (Digest::of(content), || self.0.lock().unwrap_or_else(PoisonError::into_inner));
-        if let Some((_, value)) = lock().1.get(path).filter(|(known, _)| *known == digest) {
+        let digest = Digest::of(content);
+        let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, value)) = lock().entries.get(path).filter(|(known, _)| *known == digest) {
             return Ok(value.clone());
         }
         let value = parse()?;
-        let (bytes, values) = &mut *lock();
-        if *bytes + content.len() <= MAX_BYTES {
-            *bytes += content.len();
-            values.insert(path.to_owned(), (digest, value.clone()));
+        let mut cache = lock();
+        if cache.bytes + content.len() <= MAX_BYTES {
+            cache.bytes += content.len();
+            cache.entries.insert(path.to_owned(), (digest, value.clone()));
         }
         Ok(value)
     }

@@ -44,7 +44,7 @@ impl NodeJournalEntry {
 
     /// Whether the node ran this step on its own: after a boot, or because the Belay process was unresponsive for too
     /// long. The IDs of all other steps start with the node's name and a dot.
-    fn is_done_alone(&self) -> bool {
+    fn is_autonomous_step(&self) -> bool {
         self.step.as_deref().is_some_and(|step| !step.contains('.'))
     }
 }
@@ -57,32 +57,36 @@ impl NodeJournalEntry {
 pub fn disagreements(records: &[Record], node: &[NodeJournalEntry]) -> Vec<String> {
     let mut found = Vec::new();
     let generations: BTreeSet<u64> = records.iter().map(|record| record.generation).collect();
-    let intended = |step: &str| {
+    let has_intent = |step: &str| {
         records.iter().any(|record| matches!(&record.event, Event::Intent { step: known, .. } if known == step))
     };
-    for (account, seq) in node.iter().zip(1..) {
-        let Some(step) = account.step.as_deref().filter(|_| !account.is_done_alone()) else { continue };
-        if account.event == "intent" && !intended(step) {
+    for (entry, seq) in node.iter().zip(1..) {
+        if entry.is_autonomous_step() {
+            continue;
+        }
+        let Some(step) = entry.step.as_deref() else { continue };
+        if entry.event == "intent" && !has_intent(step) {
             found.push(format!("node record {seq} starts {step}, but the run's journal has no intent for it"));
         }
-        if !generations.contains(&account.generation) {
-            let generation = account.generation;
+        if !generations.contains(&entry.generation) {
+            let generation = entry.generation;
             found.push(format!("node record {seq} has generation {generation}, which is not in the run's journal"));
         }
     }
     for (record, seq) in records.iter().zip(1..) {
         let Event::Outcome { step, ok: true, proof, .. } = &record.event else { continue };
         let kind = StepKind::ALL.iter().find(|kind| step.rsplit('.').next() == Some(kind.name()));
-        let Some((&kind, owed)) = kind.and_then(|kind| Some((kind, stored::owed_by_node(*kind, proof)?))) else {
+        let Some((&kind, expected_proof)) = kind.and_then(|kind| Some((kind, stored::owed_by_node(*kind, proof)?)))
+        else {
             continue;
         };
         let proofs: Vec<&Value> =
-            node.iter().filter_map(|account| stored::of_node(kind, account.proof.as_ref()?)).collect();
+            node.iter().filter_map(|entry| stored::of_node(kind, entry.proof.as_ref()?)).collect();
         if proofs.is_empty() {
             found.push(format!(
                 "record {seq} of the run's journal shows {step} as done, but the node has no result for it"
             ));
-        } else if !owed.is_null() && !proofs.contains(&&owed) {
+        } else if !expected_proof.is_null() && !proofs.contains(&&expected_proof) {
             found.push(format!("record {seq} of the run's journal has a different result for {step} than the node"));
         }
     }
@@ -96,13 +100,13 @@ fn end_disagreement(records: &[Record], node: &[NodeJournalEntry]) -> Option<Str
         Event::End { state, .. } => Some(*state),
         _ => None,
     })?;
-    let turned = node.iter().any(|account| account.event == "turned");
-    let ended = node.iter().any(|account| account.event == "ended");
+    let has_rolled_back = node.iter().any(|entry| entry.event == "turned");
+    let has_ended = node.iter().any(|entry| entry.event == "ended");
     match end {
-        EndState::Committed if turned => {
+        EndState::Committed if has_rolled_back => {
             Some("the node rolled back, but the run's journal shows the run as committed".to_owned())
         }
-        EndState::Committed | EndState::Restored if !ended => {
+        EndState::Committed | EndState::Restored if !has_ended => {
             Some(format!("the run's journal shows the run as ended ({end}), but on the node it is open"))
         }
         _ => None,

@@ -124,20 +124,21 @@ impl Recorder {
         if let Err(error) = written {
             // If K3s is up, stop here, so that nothing happens without a record. If K3s may be down, stopping would
             // leave it down, so roll back without this journal. The node's own journal records what is done.
-            if !(self.state.may_be_down(&self.plan) && state.may_be_down(&self.plan)) {
+            let may_stay_down = self.state.may_be_down(&self.plan) && state.may_be_down(&self.plan);
+            if !may_stay_down {
                 return Err(error.into());
             }
             let says = format!("{error}; K3s may be down, so Belay rolls back using only the node's journal");
-            self.tell_sinks(&Record { event: Event::Note { says }, ..record.clone() });
+            self.send_to_sinks(&Record { event: Event::Note { says }, ..record.clone() });
             self.journal_error = Some(error);
         }
         self.state = state;
         self.shared_states.set_state(self.plan.node(), &self.state);
         if matches!(record.event, Event::Outcome { .. } | Event::Probed { .. } | Event::Turn { .. } | Event::End { .. })
         {
-            self.shared_states.tell_news();
+            self.shared_states.wake_waiting_nodes();
         }
-        self.tell_sinks(&record);
+        self.send_to_sinks(&record);
         self.records.push(record);
         Ok(())
     }
@@ -157,7 +158,7 @@ impl Recorder {
         self.journal_error.take()
     }
 
-    fn tell_sinks(&self, record: &Record) {
+    fn send_to_sinks(&self, record: &Record) {
         log::debug!("{} journals {}", self.plan.node(), serde_json::json!(record.event));
         for sink in self.sinks.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
             sink.event(self.plan.node(), record);
@@ -185,14 +186,12 @@ impl Recorder {
 
     /// Calls `next` with the reason to halt, if there is one.
     pub(crate) fn decide(&self, next: impl FnOnce(Option<&Halt>) -> belay_engine::Act) -> belay_engine::Act {
-        match self.plan.is_restored_together().then(|| self.shared_states.restore_decision()) {
-            Some(mut restore_decision) => restore_decision.decide(
-                self.shared_states.must_finish(self.plan.node()),
-                self.halt_reason().as_ref(),
-                next,
-            ),
-            None => next(self.halt_reason().as_ref()),
+        if !self.plan.is_restored_together() {
+            return next(self.halt_reason().as_ref());
         }
+        // Servers that are restored together decide one at a time, so this lock is held until `next` returns.
+        let mut restore_decision = self.shared_states.restore_decision();
+        restore_decision.decide(self.shared_states.must_finish(self.plan.node()), self.halt_reason().as_ref(), next)
     }
 
     /// Why the run must halt: a user requested it, the maintenance window has closed, or another node rolled back.
@@ -204,8 +203,8 @@ impl Recorder {
         if self.interrupt.is_halt_requested() {
             return Some(Halt::CtrlC);
         }
-        if let Some(wish) = self.dir.halt_request_for(&self.this_process) {
-            return Some(Halt::Command { by: wish.by.to_string() });
+        if let Some(request) = self.dir.halt_request_for(&self.this_process) {
+            return Some(Halt::Command { by: request.by.to_string() });
         }
         if self.state.has_stop_ahead(&self.plan)
             && let Some(why) = self.closed_window()
@@ -235,6 +234,12 @@ impl Recorder {
             .is_ok_and(|allowance| allowance.is_none_or(|it| it.may_stop_k3s(self.clock.wall(), self.clock.boot_id())))
     }
 
+    /// Whether the journal has the decision to roll this node back.
+    #[must_use]
+    pub fn is_rolling_back(&self) -> bool {
+        self.state.turn().is_some()
+    }
+
     /// Whether this node must wait for other nodes.
     #[must_use]
     pub fn must_wait(&self) -> bool {
@@ -251,10 +256,10 @@ impl Recorder {
 
     /// Waits until this node may continue or another node starts a rollback, for at most `longest`.
     pub async fn wait_for_others(&self, longest: Duration) {
-        let mut news = self.shared_states.news();
+        let mut changes = self.shared_states.changes();
         let must_halt = || matches!(self.shared_states.permit(self.plan.node()), Permit::GoBack { .. });
         let waiting = async {
-            while self.must_wait() && !must_halt() && !self.is_left_by_others() && news.changed().await.is_ok() {}
+            while self.must_wait() && !must_halt() && !self.is_left_by_others() && changes.changed().await.is_ok() {}
         };
         let _ = tokio::time::timeout(longest, waiting).await;
         // If a halt is overruled, the caller calls this again immediately. Yield, so that the node that it waits for
@@ -262,6 +267,8 @@ impl Recorder {
         tokio::task::yield_now().await;
     }
 
+    /// Registers this node's drain, unless it conflicts with that of another node.
+    ///
     /// # Errors
     /// The nodes for whose drains this one must wait, and why.
     pub fn begin_drain(&self, moving: Moving, ready: &BTreeMap<String, u32>) -> Result<(), String> {
@@ -273,6 +280,7 @@ impl Recorder {
         self.state.proof::<S>(self.plan.node())
     }
 
+    /// The results of earlier steps that the health checks compare with.
     pub fn proofs_for_gates(&self) -> Result<Proofs, UnreadableProof> {
         self.shared_states.read_proofs(&self.plan, &self.state)
     }
@@ -301,8 +309,8 @@ impl Recorder {
 
     /// Whether all nodes have finished their steps, and none needs manual intervention.
     #[must_use]
-    pub fn do_all_end_well(&self) -> bool {
-        self.shared_states.do_all_end_well()
+    pub fn are_all_done_without_intervention(&self) -> bool {
+        self.shared_states.are_all_done_without_intervention()
     }
 
     /// Whether another node's run was left unfinished, so that waiting for it is pointless.
@@ -315,8 +323,8 @@ impl Recorder {
     /// where the only safe option is to finish all steps.
     #[must_use]
     pub fn forward_halt_reason(&self) -> Option<Halt> {
-        let can_turn = self.state.turn().is_none() && self.plan.can_go_back_from(self.state.reached(&self.plan));
-        if can_turn { self.halt_reason() } else { None }
+        let can_start_rollback = !self.is_rolling_back() && self.plan.can_go_back_from(self.state.reached(&self.plan));
+        if can_start_rollback { self.halt_reason() } else { None }
     }
 
     #[must_use]
@@ -353,14 +361,16 @@ impl Recorder {
         tokio::spawn(async move {
             loop {
                 tokio::time::sleep(PROGRESS_INTERVAL).await;
-                let Some(now) = current_step.lock().unwrap_or_else(PoisonError::into_inner).clone() else { continue };
+                let Some(current) = current_step.lock().unwrap_or_else(PoisonError::into_inner).clone() else {
+                    continue;
+                };
                 let progress = Progress {
-                    step: now.step.id,
-                    doing: now.doing,
-                    done: now.done,
-                    total: now.total,
-                    elapsed: Span::from(now.began.elapsed()),
-                    deadline: now.step.deadline,
+                    step: current.step.id,
+                    doing: current.doing,
+                    done: current.done,
+                    total: current.total,
+                    elapsed: Span::from(current.began.elapsed()),
+                    deadline: current.step.deadline,
                     api: latest.borrow().map(|probe| probe.is_up()),
                 };
                 for sink in sinks.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {

@@ -14,7 +14,7 @@ use crate::records::state_dir::StateDir;
 const RESULT: &str = "rehearsal.json";
 const WEEKLY: &str = "weekly.json";
 /// How many rehearsals are kept for each cluster, and how many drills.
-const KEPT: usize = 10;
+const MAX_RETAINED: usize = 10;
 
 impl StateDir {
     /// The state of the runs on clones.
@@ -43,13 +43,13 @@ impl StateDir {
 
     /// Removes all but the most recent rehearsals and drills. Anything that an error leaves behind is removed the next time.
     pub fn forget_old_rehearsals(&self) {
-        let mut later = Vec::new();
+        let mut kinds_of_newer_runs = Vec::new();
         for run in self.rehearsals().runs().unwrap_or_default().iter().rev() {
             let kind = run.rehearsal().ok().flatten().map(|past| (past.cluster, past.drill));
-            if later.iter().filter(|other| **other == kind).count() >= KEPT && !run.is_held() {
+            if kinds_of_newer_runs.iter().filter(|other| **other == kind).count() >= MAX_RETAINED && !run.is_held() {
                 let _ = durable::remove_tree(run.path());
             }
-            later.push(kind);
+            kinds_of_newer_runs.push(kind);
         }
     }
 
@@ -76,11 +76,10 @@ impl RunDir {
     /// # Errors
     /// If its file is damaged, and the result cannot be reconstructed from the journal.
     pub fn rehearsal(&self) -> Result<Option<Rehearsal>, RunError> {
-        self.read(RESULT).or_else(|damaged| {
-            let (Ok(stored), before) = (self.load(), self.facts("facts.json")) else { return Err(damaged) };
-            let result =
-                before.and_then(|before| belay_rehearsal::result(&stored.plan, &stored.records, Some(&before)));
-            result.map(Some).ok_or(damaged)
+        self.read(RESULT).or_else(|read_error| {
+            let (Ok(run), before) = (self.load(), self.facts("facts.json")) else { return Err(read_error) };
+            let result = before.and_then(|before| belay_rehearsal::result(&run.plan, &run.records, Some(&before)));
+            result.map(Some).ok_or(read_error)
         })
     }
 

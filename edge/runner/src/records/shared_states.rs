@@ -17,13 +17,14 @@ pub struct SharedStates {
     plan: Arc<Plan>,
     states: Arc<Mutex<NodeStates>>,
     /// The nodes whose runs were left unfinished. No other node may keep waiting for them.
-    left: Arc<Mutex<BTreeSet<String>>>,
+    unfinished_nodes: Arc<Mutex<BTreeSet<String>>>,
     restore_decision: Arc<Mutex<RestoreDecision>>,
-    ways_back: Arc<Mutex<RollbackSlots>>,
+    /// Limits how many nodes roll back at the same time. Each of them holds a rollback slot.
+    rollback_slots: Arc<Mutex<RollbackSlots>>,
     /// The pods that each node's drain has evicted.
     drains: Arc<Mutex<BTreeMap<String, Moving>>>,
     /// Counts the records after which a waiting node may be able to continue.
-    news: Arc<watch::Sender<u64>>,
+    changes: Arc<watch::Sender<u64>>,
 }
 
 impl SharedStates {
@@ -33,11 +34,11 @@ impl SharedStates {
         Self {
             plan: Arc::new(plan),
             states: Arc::new(Mutex::new(states)),
-            left: Arc::default(),
+            unfinished_nodes: Arc::default(),
             restore_decision: Arc::default(),
-            ways_back: Arc::default(),
+            rollback_slots: Arc::default(),
             drains: Arc::default(),
-            news: Arc::default(),
+            changes: Arc::default(),
         }
     }
 
@@ -46,18 +47,18 @@ impl SharedStates {
     }
 
     /// Wakes the nodes that wait.
-    pub(crate) fn tell_news(&self) {
-        self.news.send_modify(|count| *count += 1);
+    pub(crate) fn wake_waiting_nodes(&self) {
+        self.changes.send_modify(|count| *count += 1);
     }
 
-    pub(crate) fn news(&self) -> watch::Receiver<u64> {
-        self.news.subscribe()
+    pub(crate) fn changes(&self) -> watch::Receiver<u64> {
+        self.changes.subscribe()
     }
 
     pub(crate) fn must_wait(&self, node: &str) -> bool {
         let states = self.lock();
         permit(&self.plan, &states, node).must_wait()
-            || self.ways_back.lock().unwrap_or_else(PoisonError::into_inner).must_wait(&self.plan, &states, node)
+            || self.rollback_slots.lock().unwrap_or_else(PoisonError::into_inner).must_wait(&self.plan, &states, node)
     }
 
     /// Registers this node's drain, or returns the nodes that it must wait for. Their pods may have no other node to
@@ -65,12 +66,14 @@ impl SharedStates {
     pub(crate) fn begin_drain(&self, node: &str, moving: Moving, ready: &BTreeMap<String, u32>) -> Result<(), String> {
         let states = self.lock();
         let mut drains = self.drains.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_away = |name: &str| states.get(name).is_some_and(|it| it.end().is_none() && !has_passed_gates(name, it));
-        drains.retain(|name, _| name != node && is_away(name));
+        let is_unavailable =
+            |name: &str| states.get(name).is_some_and(|it| it.end().is_none() && !has_passed_gates(name, it));
+        drains.retain(|name, _| name != node && is_unavailable(name));
+        // `drains` exists only in memory, so it lacks the nodes that an earlier process has drained.
         let is_drained =
             |name: &&String| states.get(*name).is_some_and(|it| it.is_done(&format!("{name}.{}", StepKind::Drain)));
         if let Some(other) =
-            states.keys().filter(is_drained).find(|it| *it != node && is_away(it) && !drains.contains_key(*it))
+            states.keys().filter(is_drained).find(|it| *it != node && is_unavailable(it) && !drains.contains_key(*it))
         {
             return Err(format!("{other}, which was drained before the run was interrupted"));
         }
@@ -86,6 +89,7 @@ impl SharedStates {
         permit(&self.plan, &self.lock(), node)
     }
 
+    /// Whether this node is about to be next in the upgrade order.
     pub(crate) fn is_turn_near(&self, node: &str) -> bool {
         is_turn_near(&self.plan, &self.lock(), node)
     }
@@ -100,7 +104,8 @@ impl SharedStates {
     }
 
     pub(crate) fn read_proofs(&self, plan: &NodePlan, own: &RunState) -> Result<Proofs, UnreadableProof> {
-        let (states, in_order) = (self.lock(), self.plan.order.iter().flat_map(|group| &group.nodes));
+        let states = self.lock();
+        let in_order = self.plan.order.iter().flat_map(|group| &group.nodes);
         let all: Vec<_> = in_order.filter_map(|node| Some((node.as_str(), states.get(node)?))).collect();
         Proofs::read(plan, own, &all)
     }
@@ -115,7 +120,7 @@ impl SharedStates {
         servers.any(|node| states.get(node).is_some_and(|state| state.has_begun(&format!("{node}.{kind}"))))
     }
 
-    pub(crate) fn do_all_end_well(&self) -> bool {
+    pub(crate) fn are_all_done_without_intervention(&self) -> bool {
         let states = self.lock();
         let mut next = self.plan.nodes.iter().filter_map(|plan| Some(states.get(plan.node())?.next(plan)));
         next.all(|next| matches!(next, Command::End { state, .. } | Command::Finished { state } if state != EndState::NeedsHuman))
@@ -128,24 +133,26 @@ impl SharedStates {
 
     /// Marks a node's run as left unfinished, so that the others do not wait for it.
     pub(crate) fn leave(&self, node: &str) {
-        self.left.lock().unwrap_or_else(PoisonError::into_inner).insert(node.to_owned());
-        self.tell_news();
+        self.unfinished_nodes.lock().unwrap_or_else(PoisonError::into_inner).insert(node.to_owned());
+        self.wake_waiting_nodes();
     }
 
     /// Whether this node would wait in vain. A node that is rolling back keeps waiting while a node that is still
     /// active holds a rollback slot.
     pub(crate) fn is_left_for(&self, node: &str) -> bool {
-        let left = self.left.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let unfinished_nodes = self.unfinished_nodes.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let states = self.lock();
-        if left.is_empty() {
+        if unfinished_nodes.is_empty() {
             let needs_human = states.values().any(|state| state.end() == Some(EndState::NeedsHuman));
             return needs_human && must_finish(&self.plan, &states, node);
         }
-        if states.get(node).is_none_or(|own| own.turn().is_none()) {
+        let is_rolling_back = states.get(node).is_some_and(|state| state.turn().is_some());
+        if !is_rolling_back {
             return true;
         }
-        let others = self.ways_back.lock().unwrap_or_else(PoisonError::into_inner).waits_for(&self.plan, &states, node);
-        !others.is_empty() && others.iter().all(|other| left.contains(*other))
+        let others =
+            self.rollback_slots.lock().unwrap_or_else(PoisonError::into_inner).waits_for(&self.plan, &states, node);
+        !others.is_empty() && others.iter().all(|other| unfinished_nodes.contains(*other))
     }
 
     fn lock(&self) -> MutexGuard<'_, NodeStates> {

@@ -1,3 +1,6 @@
+//! Reads a run from its directory, and replays its journal to compute its state. It also detects a run that a later
+//! version of Belay wrote, which this version may show but must not continue.
+
 use belay_engine::{ClusterEnd, Event, IllegalEvent, NodeStates, Record, RunState, cluster_end};
 use belay_plan::{NodePlan, Outline, Plan};
 use belay_wire::LaterVersion;
@@ -67,7 +70,7 @@ impl RunDir {
         self.replayed().map(|(states, _)| states)
     }
 
-    /// The same, and the time of the last record.
+    /// The state of the run on each of its nodes, and the time of the last record.
     ///
     /// # Errors
     /// Like [`RunDir::states`].
@@ -99,6 +102,7 @@ impl RunDir {
         self.known_part().map(|(plan, _)| plan)
     }
 
+    /// The parts of the plan that this version knows, and the names of the unknown parts.
     fn known_part(&self) -> Result<(Plan, Vec<String>), RunError> {
         let Outline { plan, unknown } = self.outline()?;
         match plan {
@@ -133,8 +137,8 @@ fn writer_version(records: &[Record]) -> String {
 }
 
 fn later_writer_version(records: &[Record]) -> Option<&str> {
-    let own = version_numbers(env!("CARGO_PKG_VERSION"));
-    records.iter().filter_map(process_version).find(|belay| version_numbers(belay) > own)
+    let this_version = version_numbers(env!("CARGO_PKG_VERSION"));
+    records.iter().filter_map(process_version).find(|belay| version_numbers(belay) > this_version)
 }
 
 /// The Belay version of the process that writes from this record on. `None` unless the record opens or resumes the run.

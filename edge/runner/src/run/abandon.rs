@@ -23,7 +23,9 @@ pub fn abandon(dir: &RunDir, why: &str) -> Result<(), RunError> {
     };
     let mut states = dir.states()?;
     let is_over = |state: &RunState| state.end().is_some_and(|end| end != EndState::NeedsHuman);
-    if let Some(end) = dir.end()?.filter(|_| states.values().all(is_over)) {
+    if let Some(end) = dir.end()?
+        && states.values().all(is_over)
+    {
         return Err(RunError::Ended { run: plan.id, state: end.name().to_owned() });
     }
     let shared_states = SharedStates::new(plan.clone());
@@ -33,16 +35,19 @@ pub fn abandon(dir: &RunDir, why: &str) -> Result<(), RunError> {
         if is_over(&state) {
             continue;
         }
+        // The records of the plan's first node omit its name.
         let name = (position > 0).then(|| node.node().to_owned());
         let journal = name.as_deref().map_or_else(|| journal.clone(), |name| journal.for_node(name));
         let records = dir.records_of(name.as_deref())?;
         let (sinks, interrupt, shared_states) = (sinks.clone(), interrupt.clone(), shared_states.clone());
         let shared = Shared { dir: dir.clone(), journal, sinks, interrupt, shared_states };
         let generation = state.generation() + 1;
-        let opened = records.is_empty().then(|| open_event(&node));
+        let missing_first_event = records.is_empty().then(|| open_event(&node));
         let recorder = Recorder::new(node, shared, Clock::of_this_machine());
         let mut recorder = recorder.continued(records, state, generation);
-        opened.map_or(Ok(()), |opened| recorder.record(opened))?;
+        if let Some(event) = missing_first_event {
+            recorder.record(event)?;
+        }
         let (by, belay) = (current_user(), env!("CARGO_PKG_VERSION").to_owned());
         recorder.record(Event::Resumed { by, belay, back: false })?;
         recorder.record(Event::End { state: EndState::Abandoned, why: why.to_owned() })?;

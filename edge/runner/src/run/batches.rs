@@ -14,7 +14,8 @@ where
     T: Send + 'static,
     E: Send + 'static,
 {
-    let (mut work, mut done) = (work.into_iter().peekable(), Vec::new());
+    let mut work = work.into_iter().peekable();
+    let mut done = Vec::new();
     while work.peek().is_some() {
         let batch: Vec<_> = work.by_ref().take(AT_ONCE).map(tokio::spawn).collect();
         let mut results = Vec::new();

@@ -26,7 +26,7 @@ const BOOT_TIME: Span = Span::seconds(600);
 /// How long a node may refuse connections before attempts count against the limit. During a shutdown, sshd exits early.
 const REFUSAL_TIME: Span = Span::seconds(90);
 /// How long the node may take to write a small file.
-const TELL_TIME: Span = Span::seconds(5);
+const PUBLISH_TIMEOUT: Span = Span::seconds(5);
 /// How often Belay tries to reach the node during these times.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -43,12 +43,12 @@ impl NodeRunner {
 
     /// Leaves the run because its journal cannot be written any more. K3s is up.
     pub(super) fn leave_unwritten(&mut self) -> RunError {
-        let instead = match (self.recorder.state().end(), self.recorder.state().turn()) {
+        let instead = match (self.recorder.state().end(), self.recorder.is_rolling_back()) {
             (Some(end), _) => format!("A rollback was attempted without the journal; result: {end}."),
-            (None, Some(_)) => {
+            (None, true) => {
                 "The previous version was started without the journal; its health checks have not run yet.".to_owned()
             }
-            (None, None) => "K3s is up.".to_owned(),
+            (None, false) => "K3s is up.".to_owned(),
         };
         let run = self.recorder.plan().id.clone();
         match self.recorder.take_journal_error() {
@@ -66,7 +66,7 @@ impl NodeRunner {
     }
 
     /// Reports the API downtime to the node, for Prometheus. Errors are ignored.
-    pub(super) async fn tell_node_of_gap(&mut self) {
+    pub(super) async fn publish_api_downtime(&mut self) {
         if self.session.lacks_api() {
             return;
         }
@@ -74,7 +74,7 @@ impl NodeRunner {
         let outages: Vec<_> = measured.outages.iter().map(|outage| dated_outage(measured.began, outage)).collect();
         let api_gap = Some(Outage::downtimes(&outages).sum());
         let request = Request::Tell { run: self.session.info.run.clone(), api_gap, worse: None };
-        let _ = self.session.ask_helper(&request, "publish the API downtime", TELL_TIME).await;
+        let _ = self.session.ask_helper(&request, "publish the API downtime", PUBLISH_TIMEOUT).await;
     }
 
     fn measured_by_probe(&self, on_node: Option<NodeProbe>) -> Event {
@@ -110,8 +110,8 @@ impl NodeRunner {
         {
             return result;
         }
-        match self.session.under_way().await {
-            Ok(seen) if seen.shuts_down => {
+        match self.session.startup_work().await {
+            Ok(status) if status.shuts_down => {
                 let message = format!("{} is shutting down: {}", self.session.node(), fault.message);
                 Err(Fault::new(FaultKind::Channel, message))
             }
@@ -120,7 +120,7 @@ impl NodeRunner {
     }
 
     async fn node_shuts_down(&mut self) -> bool {
-        self.session.under_way().await.is_ok_and(|seen| seen.shuts_down)
+        self.session.startup_work().await.is_ok_and(|status| status.shuts_down)
     }
 
     /// Waits until the node is reachable again, so that no attempt at a step is wasted on an unavailable node. A remote
@@ -137,7 +137,8 @@ impl NodeRunner {
         let mut is_noted = false;
         while attempt <= RECONNECTS {
             tokio::time::sleep(wait).await;
-            let patience = match self.session.reconnect().await {
+            // Within this time from the start of the wait, a failed attempt does not count against the limit.
+            let grace_period = match self.session.reconnect().await {
                 Ok(()) if self.session.is_remote() && self.node_shuts_down().await => BOOT_TIME,
                 Ok(()) => return Ok(()),
                 Err(error) => {
@@ -149,8 +150,8 @@ impl NodeRunner {
                     }
                 }
             };
-            let passed = self.session.clock.since_boot().as_millis().saturating_sub(began.as_millis());
-            if passed >= patience.as_millis() {
+            let elapsed_millis = self.session.clock.since_boot().as_millis().saturating_sub(began.as_millis());
+            if elapsed_millis >= grace_period.as_millis() {
                 wait = RECONNECT_DELAY * 2u32.saturating_pow(attempt);
                 attempt += 1;
                 continue;

@@ -2,6 +2,9 @@
 //!
 //! [`NodeRunner`] does what the engine's [`Driver`] asks for: it writes the journal, runs steps, queries the node and
 //! its cluster, and waits. It decides nothing itself. `leaving.rs` handles the cases in which a run is left unfinished.
+//!
+//! A *generation* numbers the processes that have controlled a run. The node's *fence* stores the highest one, and
+//! rejects requests with a lower one. In the engine's names, a *turn* is the decision to roll back.
 
 use std::time::Duration;
 
@@ -118,21 +121,21 @@ impl NodeRunner {
 
     /// Whether this node is rolling back, or is about to.
     pub(super) fn goes_back(&self) -> bool {
-        let (state, plan) = (self.recorder.state(), self.recorder.plan());
-        state.turn().is_some() || matches!(state.next(plan), Command::Turn { .. })
+        self.recorder.is_rolling_back()
+            || matches!(self.recorder.state().next(self.recorder.plan()), Command::Turn { .. })
     }
 
     /// Runs to completion. Returns whether a user requested a rollback.
     pub(super) async fn run(mut self) -> Result<bool, RunError> {
         let progress_reports = self.recorder.report_progress_to_sinks(self.session.cluster.latest_probe());
         let interrupt = self.recorder.interrupt();
-        let ended = tokio::select! {
-            ended = self.run_to_end() => Some(ended),
+        let result = tokio::select! {
+            result = self.run_to_end() => Some(result),
             // This stops the current step like a kill does. A resume after the boot finds out whether it was done.
             () = interrupt.wait_until_left() => None,
         };
         progress_reports.abort();
-        ended.unwrap_or_else(|| Err(self.leave_for_shutdown()))
+        result.unwrap_or_else(|| Err(self.leave_for_shutdown()))
     }
 
     async fn run_to_end(&mut self) -> Result<bool, RunError> {
@@ -146,7 +149,7 @@ impl NodeRunner {
                     // After an error, the helper tries again when the link closes.
                     let _ = self.session.helper.link.remove_clone().await;
                 } else {
-                    self.tell_node_of_gap().await;
+                    self.publish_api_downtime().await;
                 }
                 return Ok(self.recorder.state().asked());
             }
@@ -173,10 +176,11 @@ impl NodeRunner {
     /// Tells the driver the result of the last act, and returns the next one.
     fn next_act(&mut self, answer: Answer) -> Act {
         self.knew_of_left_node = self.recorder.is_left_by_others();
-        let (recorder, journal_failed) = (&self.recorder, self.recorder.journal_error().is_some());
+        let recorder = &self.recorder;
+        let journal_failed = recorder.journal_error().is_some();
         recorder.decide(|halt| {
-            let now = Circumstances { halt, journal_failed, must_wait: recorder.must_wait() };
-            self.driver.next(recorder.plan(), recorder.state(), now, answer)
+            let circumstances = Circumstances { halt, journal_failed, must_wait: recorder.must_wait() };
+            self.driver.next(recorder.plan(), recorder.state(), circumstances, answer)
         })
     }
 
@@ -244,7 +248,7 @@ impl NodeRunner {
             Act::Wait => {
                 // An agent that is waiting to roll back has its rollback watchdog armed. If the renewal fails, the next
                 // step encounters the same fault.
-                if self.recorder.state().turn().is_some() {
+                if self.recorder.is_rolling_back() {
                     let _ = self.session.renew_lease().await;
                 } else if self.recorder.is_baseline_near() {
                     begin_canary_ahead(&mut self.session, &mut self.gate_states, self.recorder.plan()).await;
@@ -270,6 +274,7 @@ impl NodeRunner {
     }
 }
 
+/// Separates a failed step (the inner error), which the engine handles, from an error that ends this process's work.
 fn outcome(taken: StepResult<Value>) -> Result<Result<Value, Fault>, RunError> {
     match taken {
         Ok(proof) => Ok(Ok(proof)),
@@ -291,7 +296,8 @@ async fn open_session(
         Session::open(plan, host.destination.clone(), host.servers.clone(), facts, generation, clock).await?;
     session.artifact_path.clone_from(&host.artifact);
     session.rehearsing.make_from(host.copy.as_ref());
-    session.backup_copy = host.destination.as_ref().and_then(|_| dir.backup_copy(plan));
+    let is_remote = host.destination.is_some();
+    session.backup_copy = if is_remote { dir.backup_copy(plan) } else { None };
     Ok(session)
 }
 

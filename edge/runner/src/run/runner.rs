@@ -61,7 +61,7 @@ pub struct Runner {
     shared_states: SharedStates,
     nodes: Vec<NodeRunner>,
     /// Why the run could not be resumed on one node, if the other nodes continue without it.
-    left: Option<RunError>,
+    resume_error: Option<RunError>,
 }
 
 impl Runner {
@@ -93,10 +93,10 @@ impl Runner {
             let shared = shared(dir, &journal, &plan, nodes.is_empty(), (&sinks, &interrupt, &shared_states));
             nodes.push(NodeRunner::begin(plan, session, shared)?);
         }
-        Ok(Self { dir: dir.clone(), shared_states, nodes, left: None })
+        Ok(Self { dir: dir.clone(), shared_states, nodes, resume_error: None })
     }
 
-    /// Resumes an unfinished run. `back` is set if the user requested a rollback.
+    /// Resumes an unfinished run. `roll_back` is set if the user requested a rollback.
     ///
     /// # Errors
     /// If the run has ended, another process is executing it, or its directory cannot be read.
@@ -105,7 +105,7 @@ impl Runner {
         hosts: &Hosts,
         sinks: Vec<Box<dyn Sink>>,
         interrupt: Interrupt,
-        back: bool,
+        roll_back: bool,
     ) -> Result<Self, RunError> {
         // Check this first: opening a journal for writing already changes it.
         dir.ensure_known()?;
@@ -115,41 +115,45 @@ impl Runner {
             opened => RunJournal::new(opened?, dir),
         };
         let shared_states = SharedStates::new(plan.clone());
-        let mut open = Vec::new();
+        let mut unfinished_nodes = Vec::new();
         for (position, (node, records)) in plan.nodes.iter().zip(dir.records_by_node(&plan)?).enumerate() {
             let state = RunState::replay(node, &records)
                 .map_err(|source| RunError::IllegalRecord { run: node.id.clone(), source })?;
             shared_states.set_state(node.node(), &state);
             if state.end().is_none_or(|end| end == EndState::NeedsHuman) {
-                open.push((position, node, records, state));
+                unfinished_nodes.push((position, node, records, state));
             }
         }
-        if let Some(end) = shared_states.end().filter(|_| open.is_empty()) {
+        if let Some(end) = shared_states.end()
+            && unfinished_nodes.is_empty()
+        {
             return Err(RunError::Ended { run: plan.id.clone(), state: end.name().to_owned() });
         }
         let facts = dir.facts("facts.json").ok_or_else(|| RunError::Plan {
             run: plan.id.clone(),
             why: "its facts.json is missing or cannot be read".to_owned(),
         })?;
-        let back = back && !plan.nodes.iter().any(|node| shared_states.must_finish(node.node()));
+        // Once a node has to finish the run, a request to roll back is ignored.
+        let roll_back = roll_back && !plan.nodes.iter().any(|node| shared_states.must_finish(node.node()));
         let sinks = share_sinks(sinks);
-        let (mut nodes, mut left) = (Vec::new(), None);
-        for (position, node, records, state) in open {
+        let mut nodes = Vec::new();
+        let mut resume_error = None;
+        for (position, node, records, state) in unfinished_nodes {
             let facts = facts.of_node(node.node()).ok_or_else(|| missing(node, "it is not in the facts"))?;
             let shared = shared(dir, &journal, node, position == 0, (&sinks, &interrupt, &shared_states));
             let before = (records, state);
-            match NodeRunner::resume(node, host(hosts, node)?, facts, before, shared, back).await {
+            match NodeRunner::resume(node, host(hosts, node)?, facts, before, shared, roll_back).await {
                 Ok(node) => nodes.push(node),
                 // An unreachable node must not leave the others in the middle of their upgrade.
                 Err(error) => {
                     shared_states.leave(node.node());
-                    left.get_or_insert(error);
+                    resume_error.get_or_insert(error);
                 }
             }
         }
-        match left {
+        match resume_error {
             Some(error) if nodes.is_empty() => Err(error),
-            left => Ok(Self { dir: dir.clone(), shared_states, nodes, left }),
+            resume_error => Ok(Self { dir: dir.clone(), shared_states, nodes, resume_error }),
         }
     }
 
@@ -165,16 +169,17 @@ impl Runner {
     /// # Errors
     /// If the journal cannot be written, or a node is unreachable for too long. The run stays unfinished, and can be resumed.
     pub async fn run(self) -> Result<Outcome, RunError> {
-        let Self { dir, shared_states, nodes, left } = self;
+        let Self { dir, shared_states, nodes, resume_error } = self;
         let mut running = JoinSet::new();
         for node in nodes {
             let name = node.name().to_owned();
             running.spawn(async move { node.run().await.map_err(|error| (name, error)) });
         }
-        let (mut asked, mut first_error) = (false, left);
+        let mut is_rollback_requested = false;
+        let mut first_error = resume_error;
         while let Some(ended) = running.join_next().await {
             match ended {
-                Ok(Ok(by_user)) => asked |= by_user,
+                Ok(Ok(by_user)) => is_rollback_requested |= by_user,
                 Ok(Err((node, error))) => {
                     shared_states.leave(&node);
                     // The first error is the cause. Nodes that were waiting for others only report that they stopped waiting.
@@ -187,13 +192,14 @@ impl Runner {
             (Some(error), _) => Err(error),
             (None, Some(end)) => {
                 dir.clean_up();
-                Ok(Outcome { end, asked })
+                Ok(Outcome { end, asked: is_rollback_requested })
             }
             (None, None) => Err(RunError::Plan { run: dir.id(), why: "one of its nodes was never started".to_owned() }),
         }
     }
 }
 
+/// The resources for one node's recorder. The records of the plan's first node omit its name.
 fn shared(
     dir: &RunDir,
     journal: &RunJournal,

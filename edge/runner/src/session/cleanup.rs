@@ -1,3 +1,5 @@
+//! Removes the canary pods, spare pods and other objects that a run has created in the cluster.
+
 use super::Session;
 
 impl Session {
@@ -6,8 +8,8 @@ impl Session {
     ///
     /// After a restore, this also removes what the restored run left behind, because its backup was taken while its
     /// canary pod was starting. Spare pods of all earlier runs are removed too. This run's spare pods stay if
-    /// `is_unwell` is set, because they may be the only pods that still serve requests.
-    pub async fn clean_cluster(&mut self, restored: Option<&str>, is_unwell: bool) -> Vec<String> {
+    /// `is_unhealthy` is set, because they may be the only pods that still serve requests.
+    pub async fn clean_cluster(&mut self, restored: Option<&str>, is_unhealthy: bool) -> Vec<String> {
         let runs = runs_to_clean(&self.info.name_in_cluster(), restored);
         let Ok(api) = self.cluster.api().await else { return Vec::new() };
         let mut notes = Vec::new();
@@ -19,9 +21,10 @@ impl Session {
                 break;
             }
         }
-        let own = self.info.name_in_cluster();
+        let this_owner = self.info.name_in_cluster();
         // Another server of this run may still need its pods.
-        match api.remove_spares(|run, turn| run == self.info.run && (turn != own || is_unwell)).await {
+        let must_stay = |run: &str, owner: &str| run == self.info.run && (owner != this_owner || is_unhealthy);
+        match api.remove_spares(must_stay).await {
             Ok(removed) if removed.len() > 1 => notes.push(format!("removed {} spare pods", removed.len())),
             Ok(removed) => notes.extend(removed.into_iter().map(|what| format!("removed {what}"))),
             Err(error) if self.info.add_ons.as_ref().is_some_and(belay_plan::AddOns::has_spares) => {

@@ -1,5 +1,7 @@
 //! The state of a run whose node is a clone. A clone ends with its link, and a run on it is never resumed, so this
 //! state needs no journal.
+//!
+//! A *clone* is an isolated copy of a server, on which a rehearsal or a drill runs.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -34,6 +36,7 @@ pub struct Rehearsing {
     /// The copy of a backup from which the clone is made, if not from the live K3s.
     pub copy: Option<StoredCopy>,
     pub phase: Phase,
+    /// What the run has observed on the clone so far.
     pub seen: CloneObservations,
     /// The part of the observations that is already in the journal.
     pub journalled: CloneObservations,

@@ -1,4 +1,6 @@
 //! Monitors the cluster DNS from the node during a run, and takes the spare pods out of service.
+//!
+//! A *spare pod* is an extra pod that Belay starts, so that an add-on keeps serving while K3s replaces its regular pod.
 
 use belay_cluster::{ClusterError, ExchangedAddOn, spare_dns_name};
 use belay_engine::DnsProbe;
@@ -14,13 +16,13 @@ const TIMEOUT: Span = Span::seconds(5);
 #[derive(Default)]
 pub struct DnsAnswers {
     /// The last answer over each connection, with the number of that connection.
-    of_channels: std::collections::BTreeMap<u32, DnsProbe>,
+    by_connection: std::collections::BTreeMap<u32, DnsProbe>,
 }
 
 impl DnsAnswers {
     /// Returns `None` if no DNS query was sent.
     pub fn total(&self) -> Option<DnsProbe> {
-        Some(self.of_channels.values().copied().sum::<DnsProbe>()).filter(|total| total.asked > 0)
+        Some(self.by_connection.values().copied().sum::<DnsProbe>()).filter(|total| total.asked > 0)
     }
 }
 
@@ -35,21 +37,23 @@ impl ClusterAccess {
 impl Session {
     /// Makes the helper query the cluster DNS from now on, and records its results so far.
     pub async fn watch_dns(&mut self) {
-        let is_wanted = !self.is_on_clone() && !self.helper.link.is_broken();
-        let Some((server, name)) = self.cluster.dns_question().filter(|_| is_wanted) else { return };
+        if self.is_on_clone() || self.helper.link.is_broken() {
+            return;
+        }
+        let Some((server, name)) = self.cluster.dns_question() else { return };
         let reply = self
             .helper
             .link
             .call(&Request::WatchDns { server, name }, "monitor the cluster DNS", TIMEOUT, |_| {})
             .await;
         if let Ok(Reply::Dns { asked, failed, away }) = reply {
-            self.helper.dns.of_channels.insert(self.helper.channel, DnsProbe { asked, failed, away });
+            self.helper.dns.by_connection.insert(self.helper.channel, DnsProbe { asked, failed, away });
         }
     }
 
     /// Records the helper's results, if it is monitoring DNS.
     pub async fn read_dns(&mut self) {
-        if !self.helper.dns.of_channels.is_empty() {
+        if !self.helper.dns.by_connection.is_empty() {
             self.watch_dns().await;
         }
     }
@@ -58,10 +62,13 @@ impl Session {
     /// there were any.
     pub async fn retire_spare_pods(&mut self) -> Result<bool, ClusterError> {
         let Some(add_ons) = &self.info.add_ons else { return Ok(false) };
-        let (has_dns, has_traefik) = (add_ons.spare_dns.is_some(), add_ons.outgoing_traefik.is_some());
+        let has_dns = add_ons.spare_dns.is_some();
+        let has_traefik = add_ons.outgoing_traefik.is_some();
         let mut retired = false;
         if has_dns {
-            let (name, api) = (spare_dns_name(&self.info.name_in_cluster()), self.cluster.api().await?);
+            let name = spare_dns_name(&self.info.name_in_cluster());
+            let api = self.cluster.api().await?;
+            // Both calls must run, so this is `|` and not `||`.
             retired = api.retire_spare_dns(&name).await? | api.retire_former(ExchangedAddOn::CoreDns).await?;
         }
         if has_traefik {

@@ -1,3 +1,6 @@
+//! The connection to `belay-helper`, the program that executes the steps on a node. A *link* is one such connection: it
+//! leads to one helper process, over SSH or on this machine.
+
 use belay_facts::{Destination, Facts};
 use belay_node::{Link, LinkError, SshError};
 use belay_plan::{Artifact, Goal, NodePlan};
@@ -26,6 +29,7 @@ pub struct NodeHelper {
     /// What the helper on another machine sees of the API's port.
     pub(super) watch: Option<NodeWatch>,
     pub target: NodeTarget,
+    /// The number of this Belay process within the run. Each takeover raises it, and the node rejects lower numbers.
     pub generation: u64,
     /// How often the link was opened again.
     pub(super) channel: u32,
@@ -39,7 +43,7 @@ pub struct NodeHelper {
 
 impl NodeHelper {
     /// Opens a new link after the old one broke. For a server, this also opens a new route to the API. An agent needs no
-    /// API to be started or to roll back, so the link to its server is opened here only if it alone is broken.
+    /// API to be started or to roll back, so the link to its server is reopened only while the link to the agent works.
     pub async fn reconnect(&mut self, cluster: &mut ClusterAccess) -> Result<(), LinkError> {
         // A clone ends with its link, and a new link would lead to the live K3s.
         if self.is_clone {

@@ -1,4 +1,7 @@
 //! Maintains the coordinator's lease on the node. If the lease expires, the rollback watchdog takes over and rolls back.
+//!
+//! The *generation* is a number that rises with each takeover of the run. Each renewal carries it, and the node rejects
+//! a lower one than it knows with a `Fenced` fault.
 
 use std::time::Duration;
 
@@ -18,11 +21,11 @@ impl Session {
     pub(super) fn guard_sentence(&self, report: &GuardReport) -> String {
         let at = i64::try_from(report.wall).ok().and_then(|wall| jiff::Timestamp::from_millisecond(wall).ok());
         let at = at.map(|at| format!(" at {}", at.strftime("%F %T UTC"))).unwrap_or_default();
-        let did = report.did.clone().unwrap_or_else(|| "it has not finished".to_owned());
-        let tries = if report.attempt > 1 { format!(" (attempt {})", report.attempt) } else { String::new() };
+        let action = report.did.clone().unwrap_or_else(|| "it has not finished".to_owned());
+        let attempt = if report.attempt > 1 { format!(" (attempt {})", report.attempt) } else { String::new() };
         format!(
-            "the rollback watchdog on {} took over{at}{tries}: Belay had not contacted the node for {} (the limit is \
-             {}); {did}",
+            "the rollback watchdog on {} took over{at}{attempt}: Belay had not contacted the node for {} (the limit is \
+             {}); {action}",
             self.node(),
             report.silent,
             report.lease

@@ -13,11 +13,11 @@ impl Session {
         if link.is_broken() {
             return;
         }
-        if let Ok(Reply::Load(looks)) = link.call(&Request::Load, "report its load", TIMEOUT, |_| {}).await {
+        if let Ok(Reply::Load(samples)) = link.call(&Request::Load, "report its load", TIMEOUT, |_| {}).await {
             let now = self.clock.wall();
-            for look in looks {
-                if let Ok(at) = now.checked_sub(look.ago.duration()) {
-                    self.helper.load.add(at, &look.texts);
+            for sample in samples {
+                if let Ok(at) = now.checked_sub(sample.ago.duration()) {
+                    self.helper.load.add(at, &sample.texts);
                 }
             }
         }

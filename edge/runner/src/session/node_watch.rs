@@ -12,7 +12,7 @@ pub(crate) struct NodeWatch {
     /// The outages that earlier helpers saw.
     earlier: Vec<Outage>,
     /// How many times earlier helpers probed the port.
-    earlier_looks: u64,
+    earlier_probes: u64,
     /// The last response of the current helper.
     last: Option<NodeProbe>,
     /// Whether the port was watched without a gap.
@@ -26,7 +26,7 @@ impl NodeWatch {
     /// Makes the helper start monitoring the port.
     pub async fn begin(link: &mut Link) -> Self {
         let is_complete = watch_port(link).await;
-        Self { earlier: Vec::new(), earlier_looks: 0, last: None, is_complete }
+        Self { earlier: Vec::new(), earlier_probes: 0, last: None, is_complete }
     }
 
     /// Makes the helper of a new connection monitor the port.
@@ -39,7 +39,7 @@ impl NodeWatch {
     fn keep_last_answer(&mut self) {
         self.is_complete = false;
         if let Some(last) = self.last.take() {
-            self.earlier_looks += last.looks;
+            self.earlier_probes += last.looks;
             self.earlier.extend(last.closed);
         }
     }
@@ -47,15 +47,15 @@ impl NodeWatch {
     /// What all helpers have seen until now; `None` if none of them has answered.
     pub async fn summary(&mut self, link: &mut Link, now: Timestamp) -> Option<NodeProbe> {
         if !link.is_broken()
-            && let Ok(Reply::Port(seen)) =
+            && let Ok(Reply::Port(history)) =
                 link.call(&Request::Port, "report the state of its API port", TIMEOUT, |_| {}).await
         {
-            self.last = Some(with_calendar_times(&seen, now));
+            self.last = Some(with_calendar_times(&history, now));
         }
         let last = self.last.as_ref()?;
         Some(NodeProbe {
             port: last.port,
-            looks: self.earlier_looks + last.looks,
+            looks: self.earlier_probes + last.looks,
             closed: self.earlier.iter().chain(&last.closed).cloned().collect(),
             whole: self.is_complete,
         })
@@ -67,7 +67,7 @@ async fn watch_port(link: &mut Link) -> bool {
 }
 
 /// Converts the helper's relative times to this machine's wall-clock time.
-fn with_calendar_times(seen: &PortHistory, now: Timestamp) -> NodeProbe {
+fn with_calendar_times(history: &PortHistory, now: Timestamp) -> NodeProbe {
     let at = |ago: Span| {
         let ago = SignedDuration::from_millis(i64::try_from(ago.as_millis()).unwrap_or(i64::MAX));
         now.checked_sub(ago).unwrap_or(now)
@@ -81,7 +81,12 @@ fn with_calendar_times(seen: &PortHistory, now: Timestamp) -> NodeProbe {
             causes: std::collections::BTreeMap::new(),
         }
     };
-    NodeProbe { port: seen.port, looks: seen.looks, closed: seen.closed.iter().map(outage).collect(), whole: true }
+    NodeProbe {
+        port: history.port,
+        looks: history.looks,
+        closed: history.closed.iter().map(outage).collect(),
+        whole: true,
+    }
 }
 
 #[cfg(test)]
@@ -116,13 +121,13 @@ mod tests {
         let now: Timestamp = "2026-11-27T10:00:10Z".parse().unwrap();
         let mut watch = NodeWatch {
             earlier: Vec::new(),
-            earlier_looks: 0,
+            earlier_probes: 0,
             last: Some(with_calendar_times(&port_seen(&[(9_000, Some(4_000))]), now)),
             is_complete: true,
         };
         watch.keep_last_answer();
         assert_eq!(
-            (watch.earlier.len(), watch.earlier_looks, watch.is_complete, watch.last.is_none()),
+            (watch.earlier.len(), watch.earlier_probes, watch.is_complete, watch.last.is_none()),
             (1, 10, false, true)
         );
     }

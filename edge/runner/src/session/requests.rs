@@ -1,4 +1,7 @@
 //! The requests of a run to the helper on its node, over a new link if the old one broke.
+//!
+//! A *generation* numbers the processes that have controlled a run. Each request that changes the node carries it, so
+//! that the node can reject a process that was replaced.
 
 use std::path::Path;
 
@@ -46,17 +49,14 @@ impl Session {
     pub async fn request_step(
         &mut self,
         step: &Step,
-        way: StepMode,
+        mode: StepMode,
         op: Op,
         progress: impl FnMut(NodeProgress),
     ) -> Result<Reply, LinkError> {
-        let deadline = if step.kind == StepKind::Start && !step.id.contains(".back.") {
-            shortened_in_tests(step.deadline)
-        } else {
-            step.deadline
-        };
-        let request = self.mutation(&step.id, way, deadline, op);
-        let what = match way {
+        let is_forward_start = step.kind == StepKind::Start && !step.id.contains(".back.");
+        let deadline = if is_forward_start { shortened_in_tests(step.deadline) } else { step.deadline };
+        let request = self.mutation(&step.id, mode, deadline, op);
+        let what = match mode {
             StepMode::Do => format!("run step {}", step.id),
             StepMode::Probe => format!("check whether {} was done", step.id),
         };
@@ -75,7 +75,8 @@ impl Session {
             self.reconnect().await?;
         }
         let request = self.mutation(&step.id, StepMode::Do, step.deadline, op);
-        let (what, within) = (format!("run step {}", step.id), step.deadline + ANSWER_GRACE);
+        let what = format!("run step {}", step.id);
+        let within = step.deadline + ANSWER_GRACE;
         self.helper.link.call_with_file(&request, file, &what, within, progress).await
     }
 
@@ -114,7 +115,7 @@ impl Session {
     }
 
     /// What K3s is working on, and whether the node shuts down.
-    pub async fn under_way(&mut self) -> Result<StartupWork, LinkError> {
+    pub async fn startup_work(&mut self) -> Result<StartupWork, LinkError> {
         let request = Request::StartupWork {
             unit: self.helper.target.unit.clone(),
             data_dir: self.helper.target.data_dir.clone(),
@@ -124,11 +125,12 @@ impl Session {
             .call(&mut self.cluster, &request, "report K3s startup progress", QUESTION_TIMEOUT, |_| {})
             .await?
         {
-            Reply::StartupWork(under_way) => Ok(*under_way),
+            Reply::StartupWork(work) => Ok(*work),
             _ => Err(self.helper.unexpected_reply("report K3s startup progress")),
         }
     }
 
+    /// Whether the node's operating system requests a reboot.
     pub async fn asks_for_reboot(&mut self) -> Result<bool, LinkError> {
         if self.helper.link.is_broken() {
             self.reconnect().await?;

@@ -21,7 +21,7 @@ use crate::session::ServerNode;
 use crate::sites::endpoints::{endpoints_of, site_client};
 
 /// The delay before a failing route is requested again, in case the failure was transient.
-const SECOND_LOOK: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Computes only [`Since::changed`]. Routes that nobody has changed are not requested.
 ///
@@ -39,7 +39,7 @@ pub async fn changed_since(run: &RunDir, server: &ServerNode) -> Result<Vec<Unhe
 }
 
 async fn read_blame(api: &Api, earlier: &[Earlier]) -> Result<Blame, ClusterError> {
-    let Some(before) = earlier.iter().find_map(|one| one.baseline.snapshot.clone()) else {
+    let Some(before) = earlier.iter().find_map(|node_run| node_run.baseline.snapshot.clone()) else {
         return Ok(Blame::default());
     };
     let now = retry(|| api.snapshot(Clock::of_this_machine().wall())).await?;
@@ -53,22 +53,26 @@ async fn find_changed(
     blame: &Blame,
 ) -> Result<Vec<UnhealthyObject>, String> {
     let mut urls = BTreeSet::new();
-    let sites: Vec<KnownSite> =
-        earlier.iter().flat_map(|one| &one.sites).filter(|it| urls.insert(it.site.url.clone())).cloned().collect();
-    let reached = earlier.iter().flat_map(|one| one.reached.clone()).collect();
+    let mut sites: Vec<KnownSite> = Vec::new();
+    for known in earlier.iter().flat_map(|node_run| &node_run.sites) {
+        if urls.insert(known.site.url.clone()) {
+            sites.push(known.clone());
+        }
+    }
+    let reached = earlier.iter().flat_map(|node_run| node_run.reached.clone()).collect();
     let mut changed = changed_and_unhealthy(api, link, blame, &sites, &reached).await?;
     // An application that was first deployed after the run has nothing to do with it.
-    let left_open = || earlier.iter().flat_map(|one| one.soak.impact.changed.iter().flatten());
+    let left_open = || earlier.iter().flat_map(|node_run| node_run.soak.impact.changed.iter().flatten());
     changed.retain(|it| !blame.is_new(&it.name) || left_open().any(|open| open.name == it.name));
     Ok(changed)
 }
 
-/// Returns the errors of the reads that failed.
+/// Adds the state of the applications to `since`. Returns the errors of the reads that failed.
 pub(super) async fn add_applications(
     api: &Api,
     link: &mut Link,
     earlier: &[Earlier],
-    passed: Span,
+    time_since_run: Span,
     since: &mut Since,
 ) -> Vec<String> {
     let (blame, unread) = match read_blame(api, earlier).await {
@@ -81,7 +85,7 @@ pub(super) async fn add_applications(
         add_sites(api, link, earlier, &blame, since).await,
         add_workloads(api, earlier, &blame, since).await,
         add_services(api, earlier, &blame, since).await,
-        add_pods(api, earlier, &blame, passed, since).await,
+        add_pods(api, earlier, &blame, time_since_run, since).await,
     ];
     let errors = unread.into_iter().chain(reads.into_iter().filter_map(Result::err));
     errors.map(|error| error.to_string()).chain(changed.err()).chain(objects.err()).collect()
@@ -95,7 +99,8 @@ async fn add_sites(
     blame: &Blame,
     since: &mut Since,
 ) -> Result<(), ClusterError> {
-    let known = earlier.iter().map(|one| one.sites.clone()).find(|sites| !sites.is_empty()).unwrap_or_default();
+    let known =
+        earlier.iter().map(|node_run| node_run.sites.clone()).find(|sites| !sites.is_empty()).unwrap_or_default();
     let mut lost = Vec::new();
     if !known.is_empty() {
         let Ok(client) = site_client(link, endpoints_of(&known)).await else { return Ok(()) };
@@ -103,12 +108,14 @@ async fn add_sites(
         for site in known.iter().filter(|site| excuse_site(blame, &published, site).is_none()) {
             let mut answer = client.ask(&site.site).await;
             if answer.as_ref().is_none_or(|answer| answer.is_worse_than(&site.answer)) {
-                tokio::time::sleep(SECOND_LOOK).await;
+                tokio::time::sleep(RETRY_DELAY).await;
                 answer = client.ask(&site.site).await;
             }
             // A missing result means that the connection to the load balancer was lost, which says nothing about the route.
             let now = site.with_answer(answer, Span::ZERO);
-            lost.extend(now.is_worse().then(|| now.describe_change()));
+            if now.is_worse() {
+                lost.push(now.describe_change());
+            }
         }
     }
     since.lost_sites = Some(lost);
@@ -149,8 +156,9 @@ async fn add_objects(api: &Api, earlier: &[Earlier], blame: &Blame, since: &mut 
 }
 
 async fn add_services(api: &Api, earlier: &[Earlier], blame: &Blame, since: &mut Since) -> Result<(), ClusterError> {
-    let readings = earlier.iter().filter_map(|one| Some((one, one.posture.as_ref()?)));
-    let Some((first, before)) = readings.filter(|(_, it)| it.services.is_some()).min_by_key(|(one, _)| one.begun)
+    let readings = earlier.iter().filter_map(|node_run| Some((node_run, node_run.posture.as_ref()?)));
+    let Some((first, before)) =
+        readings.filter(|(_, it)| it.services.is_some()).min_by_key(|(node_run, _)| node_run.begun)
     else {
         return Ok(());
     };
@@ -166,14 +174,14 @@ async fn add_pods(
     api: &Api,
     earlier: &[Earlier],
     blame: &Blame,
-    passed: Span,
+    time_since_run: Span,
     since: &mut Since,
 ) -> Result<(), ClusterError> {
     let mut restarted = Vec::new();
-    for one in earlier {
-        let (Some(before), Some(after)) = (&one.baseline.pods, &one.soak.pods) else { continue };
-        let now = retry(|| api.pod_lives(one.plan.node())).await?;
-        restarted.extend(restarts_since((before, one.begun), after, (&now, passed)));
+    for node_run in earlier {
+        let (Some(before), Some(after)) = (&node_run.baseline.pods, &node_run.soak.pods) else { continue };
+        let now = retry(|| api.pod_lives(node_run.plan.node())).await?;
+        restarted.extend(restarts_since((before, node_run.begun), after, (&now, time_since_run)));
     }
     restarted.retain(|it| blame.excuse(&it.workload).is_none());
     since.pod_restarts = Some(restarted);

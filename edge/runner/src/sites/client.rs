@@ -45,9 +45,9 @@ struct EndpointClient {
 }
 
 /// Resolves every name to one address.
-struct Always(SocketAddr);
+struct FixedResolver(SocketAddr);
 
-impl Resolve for Always {
+impl Resolve for FixedResolver {
     fn resolve(&self, _: Name) -> Resolving {
         let addresses: Addrs = Box::new(std::iter::once(self.0));
         Box::pin(std::future::ready(Ok(addresses)))
@@ -64,7 +64,7 @@ impl SiteClient {
         let _ = aws_lc_rs::default_provider().install_default();
         let open = |(endpoint, reached): (&String, &Reached)| {
             let http = reqwest::Client::builder()
-                .dns_resolver(Always(reached.at))
+                .dns_resolver(FixedResolver(reached.at))
                 .no_proxy()
                 .redirect(Policy::none())
                 // Many small servers use self-signed certificates. Belay sends no secret, and checks only the names in
@@ -106,12 +106,12 @@ impl SiteClient {
 
     /// Requests all routes, a few at a time, and returns the responses in the same order.
     pub async fn ask_all(self: &Arc<Self>, sites: &[Site]) -> Vec<Option<SiteAnswer>> {
-        let turns = Arc::new(Semaphore::new(AT_ONCE));
+        let permits = Arc::new(Semaphore::new(AT_ONCE));
         let mut requests = JoinSet::new();
         for (index, site) in sites.iter().cloned().enumerate() {
-            let (client, turns) = (Arc::clone(self), Arc::clone(&turns));
+            let (client, permits) = (Arc::clone(self), Arc::clone(&permits));
             requests.spawn(async move {
-                let _turn = turns.acquire_owned().await;
+                let _permit = permits.acquire_owned().await;
                 (index, client.ask(&site).await)
             });
         }
@@ -143,6 +143,7 @@ fn certificate_fits(answer: &Response) -> Option<bool> {
     Some(verify_server_name(&certificate, &ServerName::try_from(name).ok()?).is_ok())
 }
 
+/// Whether the response redirects to another host or scheme. `None` if it has no valid `Location` header.
 fn leads_away(site: &Site, answer: &Response) -> Option<bool> {
     let from = Url::parse(&site.url).ok()?;
     let to = from.join(answer.headers().get(LOCATION)?.to_str().ok()?).ok()?;

@@ -31,18 +31,21 @@ pub struct RouteHistory {
     is_rate_limited: bool,
     /// Its owner has removed it, so its current outage is no downtime.
     pub(super) is_removed: bool,
-    /// A protected route gets one probe after this time.
+    /// A route that refuses anonymous clients gets one probe after this time.
     requested: Option<Instant>,
 }
 
 impl RouteHistory {
+    /// Whether the route should be probed when it is due.
+    ///
     /// Clients may share their source address with Belay, so its probes must not use up a rate limit, or trigger a ban.
     pub(super) fn wants_probe(&self, known: &KnownSite) -> bool {
         if self.is_rate_limited || known.answer.is_rate_limited() {
             return self.pending.is_empty() && self.down_since.is_some();
         }
         let is_requested = self.requested.is_some_and(|since| !self.has_answer_since(since));
-        !known.answer.is_refusal() || self.pending.is_empty() && (is_requested || self.down_since.is_some())
+        let is_public = !known.answer.is_refusal();
+        is_public || (self.pending.is_empty() && (is_requested || self.down_since.is_some()))
     }
 
     pub(super) fn set_removed(&mut self, is_removed: bool, now: Instant) {
@@ -88,7 +91,9 @@ impl RouteHistory {
         };
         while let Some(first) = self.pending.first_entry().filter(|first| first.get().is_some()) {
             let (sent, answer) = first.remove_entry();
-            answer.into_iter().for_each(|answer| self.add(sent, answer, known));
+            if let Some(answer) = answer {
+                self.add(sent, answer, known);
+            }
         }
     }
 

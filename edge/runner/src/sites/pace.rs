@@ -43,7 +43,8 @@ impl Pace {
     pub(super) fn take(&mut self, now: Instant, interval: impl Fn(usize) -> Duration) -> Option<usize> {
         let due = self.routes.iter_mut().enumerate().filter(|(_, route)| route.due <= now);
         let (index, route) = due.min_by_key(|(_, route)| (!route.is_sentinel, route.due))?;
-        (route.due, self.next) = (now + interval(index), now + SPACING);
+        route.due = now + interval(index);
+        self.next = now + SPACING;
         Some(index)
     }
 }

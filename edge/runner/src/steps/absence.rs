@@ -14,7 +14,7 @@ use crate::session::short_deadlines::shortened_in_tests;
 use crate::steps::wait::{Wait, a_few};
 
 const POLL: Duration = Duration::from_secs(3);
-const CURE: &str = "give it healthy replicas on other nodes, as --drain does for pods that can move";
+const FIX_HINT: &str = "give it healthy replicas on other nodes, as --drain does for pods that can move";
 /// How long a run without a drain waits.
 const USUAL_WAIT: Span = Span::seconds(5 * 60);
 
@@ -27,14 +27,15 @@ pub async fn wait_until_node_can_go(session: &mut Session, recorder: &Recorder) 
     let within = recorder.plan().host.drain.as_ref().map_or(shortened_in_tests(USUAL_WAIT), |it| it.within);
     let wait = Wait::begin(within, POLL).until_any_halt();
     loop {
-        let (waits, rule) = match obstacle(session, recorder, false).await {
+        let (obstacles, rule) = match obstacle(session, recorder, false).await {
             Ok(None) => return Ok(()),
-            Ok(Some((waits, rule))) => (a_few(&waits), Some(rule)),
+            Ok(Some((obstacles, rule))) => (a_few(&obstacles), Some(rule)),
             Err(error) => (error.to_string(), None),
         };
-        wait.pause(recorder, &format!("waiting for {waits}")).await.map_err(|why| Fault {
-            hint: rule.map(|rule| format!("{CURE}; or accept the loss: --accept '{rule}=REASON@DATE'")),
-            ..why.fault(&format!("{} was not rebooted, because Belay was still waiting for {waits}", session.node()))
+        wait.pause(recorder, &format!("waiting for {obstacles}")).await.map_err(|why| Fault {
+            hint: rule.map(|rule| format!("{FIX_HINT}; or accept the loss: --accept '{rule}=REASON@DATE'")),
+            ..why
+                .fault(&format!("{} was not rebooted, because Belay was still waiting for {obstacles}", session.node()))
         })?;
     }
 }
@@ -64,5 +65,5 @@ pub async fn obstacle(
         (replicas, LAST_REPLICA_RULE),
         (Vec::from_iter(survey.refusing_budgets(session.node(), before_drain)), BUDGET_RULE),
     ];
-    Ok(found.into_iter().find(|(waits, rule)| !waits.is_empty() && !is_accepted(recorder, rule)))
+    Ok(found.into_iter().find(|(obstacles, rule)| !obstacles.is_empty() && !is_accepted(recorder, rule)))
 }

@@ -17,7 +17,7 @@ use crate::steps::drain::ensure_still_drained;
 use crate::steps::gate::watch_dns;
 use crate::steps::on_node::take_on_node;
 
-const WITHIN: Duration = Duration::from_secs(2);
+const EVENT_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Take for ArmGuard {
     async fn take(
@@ -31,34 +31,42 @@ impl Take for ArmGuard {
         watch_dns(session, recorder).await;
         ensure_still_drained(session, step, recorder).await?;
         let plan = recorder.plan();
-        tell(session, recorder, "UpgradeBegan", false, format!("Changing K3s from {} to {}", plan.from, plan.to)).await;
+        post_event(session, recorder, "UpgradeBegan", false, format!("Changing K3s from {} to {}", plan.from, plan.to))
+            .await;
         take_on_node(session, step, recorder).await
     }
 
     async fn clean_up(session: &mut Session, _: &mut GateStates, recorder: &Recorder) -> Vec<String> {
-        tell_of_end(session, recorder).await;
+        post_end_event(session, recorder).await;
         Vec::new()
     }
 }
 
 /// Reports how the node's upgrade ended, unless it never started.
-async fn tell_of_end(session: &mut Session, recorder: &Recorder) {
+async fn post_end_event(session: &mut Session, recorder: &Recorder) {
     let plan = recorder.plan();
-    let Some((state, why)) = recorder.coming_end().filter(|_| recorder.has_begun(StepKind::ArmGuard)) else { return };
+    let Some((state, why)) = recorder.coming_end() else { return };
+    if !recorder.has_begun(StepKind::ArmGuard) {
+        return;
+    }
     let (reason, says) = match state {
         EndState::Committed => ("UpgradeCommitted", format!("K3s is running {}", plan.to)),
         EndState::Restored | EndState::Unchanged => ("UpgradeWentBack", format!("K3s is running {}: {why}", plan.from)),
         EndState::NeedsHuman | EndState::Abandoned => ("UpgradeNeedsHuman", why),
     };
-    tell(session, recorder, reason, state != EndState::Committed, says).await;
+    post_event(session, recorder, reason, state != EndState::Committed, says).await;
 }
 
-async fn tell(session: &mut Session, recorder: &Recorder, reason: &'static str, is_warning: bool, says: String) {
-    let (plan, at) = (recorder.plan(), session.clock.wall());
-    let mut nodes = session.cluster.before.cluster.iter().flat_map(|cluster| &cluster.nodes);
-    let Some(node) = nodes.find(|node| node.name == plan.node()).filter(|_| plan.goal == Goal::Upgrade).cloned() else {
+/// Posts a Kubernetes Event for the node, if the run is an upgrade. Errors are ignored.
+async fn post_event(session: &mut Session, recorder: &Recorder, reason: &'static str, is_warning: bool, says: String) {
+    let plan = recorder.plan();
+    if plan.goal != Goal::Upgrade {
         return;
-    };
+    }
+    let at = session.clock.wall();
+    let mut nodes = session.cluster.before.cluster.iter().flat_map(|cluster| &cluster.nodes);
+    let Some(node) = nodes.find(|node| node.name == plan.node()).cloned() else { return };
     let event = NodeEvent { node, run: plan.id.clone(), reason, is_warning, says, at };
-    let _ = tokio::time::timeout(WITHIN, async { session.cluster.api().await?.post_node_event(&event).await }).await;
+    let _ =
+        tokio::time::timeout(EVENT_TIMEOUT, async { session.cluster.api().await?.post_node_event(&event).await }).await;
 }

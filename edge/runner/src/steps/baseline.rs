@@ -37,11 +37,12 @@ type Listing = JoinHandle<Result<Vec<Workload>, ClusterError>>;
 /// Starts the baseline's canary pod ahead of that step, because a pod takes longer than all other health checks. This
 /// is tried only once. The health check starts another pod if there is none, or if this one is too old by then.
 pub async fn begin_canary_ahead(session: &mut Session, gate_states: &mut GateStates, plan: &NodePlan) {
-    let is_asked =
+    let needs_canary =
         plan.steps().any(|step| step.kind == StepKind::Baseline && step.gates.contains(&GateName::CanaryPod));
-    if !is_asked || std::mem::replace(&mut gate_states.canary_pod.has_begun_ahead, true) {
+    if !needs_canary || gate_states.canary_pod.has_begun_ahead {
         return;
     }
+    gate_states.canary_pod.has_begun_ahead = true;
     // The server may have renewed its certificates at its start.
     if !session.lacks_api() || session.renew_credentials().await.is_ok() {
         let _ = gate_states.canary_pod.begin(&mut session.cluster, &session.info, false).await;
@@ -85,7 +86,8 @@ impl Take for Baseline {
         let snapshot =
             if expected.snapshot.is_none() { read_snapshot(&mut session.cluster, recorder).await? } else { None };
         // List the workloads while the health checks run, because the API server may take a second to return a consistent list.
-        let (node, is_agent) = (session.node().to_owned(), session.lacks_api());
+        let node = session.node().to_owned();
+        let is_agent = session.lacks_api();
         let listing = session.cluster.api().await.map(|api| tokio::spawn(list_from(api, node, is_agent))).ok();
         let mut proof = BaselineProof {
             snapshot: None,
@@ -103,7 +105,7 @@ impl Take for Baseline {
             },
             pods: list_pods(&mut session.cluster, &session.info.name).await,
             known_errors: vitals::read_known_errors(session).await,
-            counted: vitals::count(session).await,
+            counted: vitals::read_metrics(session).await,
         };
         let started = proof.counted.as_ref().and_then(|it| Timestamp::from_second(it.started.try_into().ok()?).ok());
         proof.snapshot = snapshot.map(|it| it.into_baseline(started));
@@ -111,7 +113,8 @@ impl Take for Baseline {
     }
 }
 
-/// The run continues without a snapshot, but then rolls back on any regression.
+/// Lists the applications' objects, so that the health checks can recognize what users change during the run.
+/// The run continues without this snapshot, but then rolls back on any regression.
 async fn read_snapshot(cluster: &mut ClusterAccess, recorder: &mut Recorder) -> StepResult<Option<Snapshot>> {
     let why = match cluster.read_snapshot().await.map(|it| it.into_baseline(None)) {
         Ok(snapshot) if serde_json::to_vec(&snapshot).is_ok_and(|it| it.len() <= MAX_SNAPSHOT_BYTES) => {
@@ -130,7 +133,8 @@ fn compares_objects(plan: &NodePlan) -> bool {
     plan.steps().any(|step| step.gates.contains(&GateName::UserObjects))
 }
 
-/// Objects may have been deleted since the soak of the previous server. If that is unknown now, this server's soak decides.
+/// Fails if users' objects were deleted with their CRD or Helm release.
+/// That may have happened since the soak of the previous server. If that is unknown now, this server's soak decides.
 async fn refuse_after_loss(
     session: &mut Session,
     gate_states: &mut GateStates,
@@ -164,6 +168,7 @@ async fn read_owners(cluster: &mut ClusterAccess, plan: &NodePlan) -> Result<Opt
     }
 }
 
+/// Lists the rollouts, charts and pods that are already unfinished or stuck.
 /// Without this, the health checks would blame the new version for every chart and rollout that has long been stuck.
 async fn read_unsettled(cluster: &mut ClusterAccess) -> Result<Unsettled, Fault> {
     let mut read = list_unsettled(cluster).await;
@@ -205,7 +210,7 @@ async fn list_workloads(
     loop {
         let listed = finish_listing(&mut session.cluster, &session.info, listing.take()).await;
         let now = session.clock.since_boot();
-        let waits = match &listed {
+        let obstacles = match &listed {
             Ok(workloads) => {
                 let ready = workloads.iter().map(|workload| u64::from(workload.ready)).sum();
                 patience.report_progress(now, "pods that are ready", ready);
@@ -213,7 +218,7 @@ async fn list_workloads(
             }
             Err(error) => error.clone(),
         };
-        if waits.is_empty() || patience.lasting_standstill(now).is_some() {
+        if obstacles.is_empty() || patience.lasting_standstill(now).is_some() {
             let inconclusive = |error| {
                 Fault::new(
                     FaultKind::Inconclusive,
@@ -225,7 +230,8 @@ async fn list_workloads(
         if let Some(halt) = recorder.forward_halt_reason() {
             return Err(halt.fault("stopped waiting for the workloads"));
         }
-        recorder.set_activity(&format!("waiting for the workloads that were ready when the plan was created: {waits}"));
+        recorder
+            .set_activity(&format!("waiting for the workloads that were ready when the plan was created: {obstacles}"));
         tokio::time::sleep(RETRY_INTERVAL).await;
         session.renew_lease().await?;
     }

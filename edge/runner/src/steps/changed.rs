@@ -22,8 +22,8 @@ pub(super) async fn add_changed(
     if session.lacks_api() && !session.cluster.has_asked_for_blame() {
         return;
     }
-    let is_own = |url: &String| expected.sites.iter().any(|own| own.site.url == *url);
-    let earlier = expected.first_sites.iter().filter(|known| !is_own(&known.site.url));
+    let is_probed_here = |url: &String| expected.sites.iter().any(|known_here| known_here.site.url == *url);
+    let earlier = expected.first_sites.iter().filter(|known| !is_probed_here(&known.site.url));
     let sites: Vec<_> = expected.sites.iter().chain(earlier).cloned().collect();
     let found = async {
         let now = session.cluster.read_snapshot().await.map_err(|error| error.to_string())?;

@@ -135,8 +135,8 @@ impl Take for CopyBackup {
                 .await
                 .map_err(|error| failed(format!("the copy was aborted: {error}")))?
         };
-        let silent = |error| copy_fault(FaultKind::Failed, format!("the backup could not be copied: {error}"));
-        Ok(share::guard(Path::new(&to), Box::pin(copying)).await.map_err(silent)??)
+        let share_fault = |error| copy_fault(FaultKind::Failed, format!("the backup could not be copied: {error}"));
+        Ok(share::guard(Path::new(&to), Box::pin(copying)).await.map_err(share_fault)??)
     }
 }
 

@@ -39,13 +39,14 @@ impl Take for Drain {
             return Ok(MoveProof { needless: true, ..MoveProof::saying(NEEDLESS) });
         }
         wait_for_other_drains(session, step, recorder).await?;
-        let (wait, node) = (Wait::begin(step.deadline, POLL), session.node().to_owned());
+        let wait = Wait::begin(step.deadline, POLL);
+        let node = session.node().to_owned();
         let cordon = cordon_for(session, step, recorder);
         let mut drain = None;
         let at_baseline = recorder.proof::<Baseline>()?.and_then(|proof| proof.pods).unwrap_or_default();
         loop {
             session.renew_lease().await?;
-            let waits = match go_on(session, recorder, &cordon, &at_baseline, &mut drain).await {
+            let obstacles = match advance_drain(session, recorder, &cordon, &at_baseline, &mut drain).await {
                 Ok(DrainState::Done { says, cordoned }) => {
                     if session.info.add_ons.as_ref().is_some_and(|add_ons| add_ons.outgoing_traefik.is_some()) {
                         // The drain may have evicted Belay's replacement Traefik pod, and its successor has no shutdown hook.
@@ -53,16 +54,16 @@ impl Take for Drain {
                     }
                     return Ok(MoveProof { cordoned: Some(cordoned), ..prove(session, step, recorder, says).await? });
                 }
-                Ok(DrainState::Waits(waits)) => a_few(&waits),
+                Ok(DrainState::Waits(obstacles)) => a_few(&obstacles),
                 Err(error) => error.to_string(),
             };
-            wait.pause(recorder, &format!("waiting for {waits}")).await.map_err(|why| {
-                let or = match recorder.plan().goal {
+            wait.pause(recorder, &format!("waiting for {obstacles}")).await.map_err(|why| {
+                let alternative = match recorder.plan().goal {
                     Goal::Reboot => "accept the loss explicitly: see docs/manual/reboots.md",
                     _ => "omit --drain",
                 };
-                why.fault(&format!("{node} was not stopped, because the drain was still waiting for {waits}"))
-                    .with_hint(format!("fix that, give the drain more time with --drain=20m, or {or}"))
+                why.fault(&format!("{node} was not stopped, because the drain was still waiting for {obstacles}"))
+                    .with_hint(format!("fix that, give the drain more time with --drain=20m, or {alternative}"))
             })?;
         }
     }
@@ -72,12 +73,15 @@ impl Take for Drain {
     }
 }
 
+/// Fails if the node was uncordoned after its drain.
+///
 /// `belay tend` removes the cordon of a killed run, so pods may have been scheduled on the node before the resume. A
 /// second drain would record no result for the health checks, and would not be coordinated with the other drains. So
 /// this fails and leaves the node unchanged.
 pub async fn ensure_still_drained(session: &mut Session, step: &Step, recorder: &Recorder) -> Result<(), Fault> {
     let Some(drain) = drain_to_confirm(recorder.plan(), recorder.state(), recorder.records()) else { return Ok(()) };
-    let (wait, node) = (Wait::begin(drain.deadline, POLL).until_any_halt(), session.node().to_owned());
+    let wait = Wait::begin(drain.deadline, POLL).until_any_halt();
+    let node = session.node().to_owned();
     let message = loop {
         match async { session.cluster.api().await?.is_cordoned(&node).await }.await {
             Ok(false) => {
@@ -97,11 +101,12 @@ pub async fn ensure_still_drained(session: &mut Session, step: &Step, recorder: 
     Err(Fault::refused(message))
 }
 
+/// Whether the K3s unit is stopping or has stopped, with no start queued.
 pub(super) async fn is_going_down(session: &mut Session) -> bool {
     session
         .observe()
         .await
-        .is_ok_and(|seen| !seen.queued && matches!(seen.active_state.as_str(), "deactivating" | "inactive" | "failed"))
+        .is_ok_and(|unit| !unit.queued && matches!(unit.active_state.as_str(), "deactivating" | "inactive" | "failed"))
 }
 
 /// Returns a cordon that lasts from this step until the health checks.
@@ -118,7 +123,8 @@ async fn leaving_pods(api: &Api, node: &str) -> Result<NodePods, ClusterError> {
 
 /// Waits for conflicting drains on other nodes. Their deadlines limit this wait.
 async fn wait_for_other_drains(session: &mut Session, step: &Step, recorder: &Recorder) -> Result<(), Fault> {
-    let (node, mut answered) = (session.node().to_owned(), Instant::now());
+    let node = session.node().to_owned();
+    let mut last_response_at = Instant::now();
     let refused = |why: String| Fault::refused(format!("{node} was not drained: {why}"));
     while session.lacks_api() && recorder.forward_halt_reason().is_none() && !recorder.is_left_by_others() {
         match async { leaving_pods(&session.cluster.api().await?, &node).await }.await {
@@ -129,9 +135,11 @@ async fn wait_for_other_drains(session: &mut Session, step: &Step, recorder: &Re
                     Ok(()) => return Ok(()),
                     Err(others) => recorder.set_activity(&format!("waiting for {others}")),
                 }
-                answered = Instant::now();
+                last_response_at = Instant::now();
             }
-            Err(error) if answered.elapsed() >= step.deadline.duration() => return Err(refused(error.to_string())),
+            Err(error) if last_response_at.elapsed() >= step.deadline.duration() => {
+                return Err(refused(error.to_string()));
+            }
             Err(error) => recorder.set_activity(&format!("waiting for {error}")),
         }
         tokio::time::sleep(POLL).await;
@@ -147,7 +155,8 @@ enum DrainState {
     Waits(Vec<String>),
 }
 
-async fn go_on(
+/// Does one poll of the drain. While `drain` is `None`, it first cordons the node and selects the pods to evict.
+async fn advance_drain(
     session: &mut Session,
     recorder: &Recorder,
     cordon: &Cordon,
@@ -156,10 +165,10 @@ async fn go_on(
 ) -> Result<DrainState, ClusterError> {
     let api = session.cluster.api().await?;
     if let Some(drain) = drain {
-        return drain.go_on(&api, &cordon.node).await;
+        return drain.advance_drain(&api, &cordon.node).await;
     }
     // Cordon first, so that two nodes that are drained at the same time do not each count on the other.
-    let is_own = api.cordon(cordon).await?;
+    let is_belays_cordon = api.cordon(cordon).await?;
     if api.open_nodes().await?.is_empty() {
         api.lift_cordons(|it| it.node == cordon.node).await?;
         return Ok(DrainState::Done {
@@ -169,34 +178,39 @@ async fn go_on(
     }
     // No pod is evicted while the reboot is blocked. An operator may need the cordon to move its primary to another node.
     if recorder.plan().goal == Goal::Reboot
-        && let Some((waits, _)) = Box::pin(obstacle(session, recorder, true)).await?
+        && let Some((obstacles, _)) = Box::pin(obstacle(session, recorder, true)).await?
     {
-        return Ok(DrainState::Waits(waits));
+        return Ok(DrainState::Waits(obstacles));
     }
     // A resumed drain must also wait for the successors of the pods that an earlier process has evicted.
     let before =
         session.cluster.before.cluster.as_ref().and_then(|cluster| cluster.workloads.clone()).unwrap_or_default();
     let at_baseline = at_baseline.to_vec();
-    let (here, reboots) = (leaving_pods(&api, &cordon.node).await?, recorder.plan().goal == Goal::Reboot);
+    let node_pods = leaving_pods(&api, &cordon.node).await?;
+    let is_reboot = recorder.plan().goal == Goal::Reboot;
     // If the user has accepted the loss, a pod whose disruption budget may block its eviction goes down with the node.
-    let may_be_kept =
-        |pod: &NodePod| refusing_budget(&here, pod).is_some() || pod.cannot_move.is_some() && !pod.budgets.is_empty();
-    let leaves = |pod: &&NodePod| {
-        if reboots {
+    let may_be_kept = |pod: &NodePod| {
+        refusing_budget(&node_pods, pod).is_some() || pod.cannot_move.is_some() && !pod.budgets.is_empty()
+    };
+    let must_evict = |pod: &&NodePod| {
+        if is_reboot {
             may_leave(pod) && !(may_be_kept(pod) && is_accepted(recorder, BUDGET_RULE))
         } else {
             Stay::of(pod).is_none()
         }
     };
-    let pods = here.pods.iter().filter(leaves).map(|pod| (pod.uid.clone(), workload_of(pod))).collect();
-    drain.insert(Draining { pods, is_own, before, at_baseline, ..Draining::default() }).go_on(&api, &cordon.node).await
+    let pods = node_pods.pods.iter().filter(must_evict).map(|pod| (pod.uid.clone(), workload_of(pod))).collect();
+    drain
+        .insert(Draining { pods, is_belays_cordon, before, at_baseline, ..Draining::default() })
+        .advance_drain(&api, &cordon.node)
+        .await
 }
 
 /// A drain whose node is cordoned.
 #[derive(Default)]
 struct Draining {
     /// Whether the cordon is Belay's.
-    is_own: bool,
+    is_belays_cordon: bool,
     /// The workloads of the cluster before the run, and the pods of this node before the drain.
     before: Vec<Workload>,
     at_baseline: Vec<PodLife>,
@@ -205,18 +219,21 @@ struct Draining {
     pods: BTreeMap<String, String>,
     evicted: BTreeSet<String>,
     /// How many pods of each workload were unscheduled at the last poll.
-    unplaced: BTreeMap<String, u32>,
+    unscheduled: BTreeMap<String, u32>,
 }
 
 impl Draining {
-    async fn go_on(&mut self, api: &Api, node: &str) -> Result<DrainState, ClusterError> {
-        let (here, pods) = (api.node_pods(node).await?.0, &mut self.pods);
+    /// Evicts the selected pods that are still on the node. Once all are gone, checks their replacements.
+    async fn advance_drain(&mut self, api: &Api, node: &str) -> Result<DrainState, ClusterError> {
+        let node_pods = api.node_pods(node).await?.0;
+        let pods = &mut self.pods;
         let (mut refused, mut ending) = (Vec::new(), Vec::new());
-        for pod in here.pods.iter().filter(|pod| pods.contains_key(&pod.uid)) {
+        for pod in node_pods.pods.iter().filter(|pod| pods.contains_key(&pod.uid)) {
             let name = format!("the pod {}/{}", pod.namespace, pod.name);
             let evicted = if self.evicted.contains(&pod.uid) { Ok(()) } else { api.evict(pod).await };
             if let Err(error) = evicted {
-                refused.push(format!("{name}: {}", refusing_budget(&here, pod).unwrap_or_else(|| error.to_string())));
+                refused
+                    .push(format!("{name}: {}", refusing_budget(&node_pods, pod).unwrap_or_else(|| error.to_string())));
             } else {
                 self.evicted.insert(pod.uid.clone());
                 ending.push(format!("{name}, which is terminating"));
@@ -225,7 +242,7 @@ impl Draining {
         if !refused.is_empty() || !ending.is_empty() {
             return Ok(DrainState::Waits([refused, ending].concat()));
         }
-        let is_gone = |was: &&PodLife| here.pods.iter().all(|pod| pod.uid != was.uid);
+        let is_gone = |was: &&PodLife| node_pods.pods.iter().all(|pod| pod.uid != was.uid);
         pods.extend(self.at_baseline.iter().filter(is_gone).map(|was| (was.uid.clone(), was.workload.clone())));
         self.await_successors(api).await
     }
@@ -234,31 +251,33 @@ impl Draining {
     /// replacement that fails on another node. A replacement that cannot be scheduled is waiting for this node, and
     /// must not block it.
     async fn await_successors(&mut self, api: &Api) -> Result<DrainState, ClusterError> {
-        let (now, unplaced) = tokio::try_join!(api.workloads(), api.node_workloads(""))?;
-        let unplaced = unplaced.iter().map(|workload| (full_name(workload), workload.desired)).collect();
-        let earlier = std::mem::replace(&mut self.unplaced, unplaced);
+        let (now, unscheduled) = tokio::try_join!(api.workloads(), api.node_workloads(""))?;
+        let unscheduled = unscheduled.iter().map(|workload| (full_name(workload), workload.desired)).collect();
+        let earlier = std::mem::replace(&mut self.unscheduled, unscheduled);
         let moved: BTreeSet<&String> = self.pods.values().collect();
         let before: BTreeMap<String, u32> = self.before.iter().map(|was| (full_name(was), was.ready)).collect();
-        let (mut waits, mut homeless) = (Vec::new(), Vec::new());
-        for (name, is) in now.iter().map(|is| (full_name(is), is)).filter(|(name, _)| moved.contains(name)) {
-            let wanted = before.get(&name).map_or(0, |ready| is.desired.min(*ready));
-            // Every new pod is briefly unscheduled.
-            let unplaced = earlier.get(&name).min(self.unplaced.get(&name)).copied().unwrap_or(0);
-            if is.ready + unplaced < wanted {
-                waits.push(format!("{name}, which has {} of {wanted} ready", is.ready));
-            } else if is.ready < wanted {
-                homeless.push(name);
+        let (mut obstacles, mut unschedulable) = (Vec::new(), Vec::new());
+        for (name, workload) in
+            now.iter().map(|workload| (full_name(workload), workload)).filter(|(name, _)| moved.contains(name))
+        {
+            let wanted = before.get(&name).map_or(0, |ready| workload.desired.min(*ready));
+            // Every new pod is briefly unscheduled, so count only those that were so at two polls in a row.
+            let unscheduled = earlier.get(&name).min(self.unscheduled.get(&name)).copied().unwrap_or(0);
+            if workload.ready + unscheduled < wanted {
+                obstacles.push(format!("{name}, which has {} of {wanted} ready", workload.ready));
+            } else if workload.ready < wanted {
+                unschedulable.push(name);
             }
         }
-        if !waits.is_empty() {
-            return Ok(DrainState::Waits(waits));
+        if !obstacles.is_empty() {
+            return Ok(DrainState::Waits(obstacles));
         }
         let count = self.pods.len();
         let mut says = format!("{count} {} left the node", if count == 1 { "pod has" } else { "pods have" });
-        if !homeless.is_empty() {
-            says.push_str(&format!("; no other node can run {}", a_few(&homeless)));
+        if !unschedulable.is_empty() {
+            says.push_str(&format!("; no other node can run {}", a_few(&unschedulable)));
         }
-        if !self.is_own {
+        if !self.is_belays_cordon {
             says.push_str("; the node was not cordoned by Belay, so it stays cordoned");
         }
         Ok(DrainState::Done { says, cordoned: true })

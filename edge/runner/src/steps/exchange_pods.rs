@@ -1,4 +1,7 @@
 //! The part of `spare-pods` that replaces the CoreDNS and Traefik pods with ones that drop no requests when K3s terminates them.
+//!
+//! In an *exchange*, Belay replaces one running pod with such a pod, and reverts that if the new pod does not become
+//! ready.
 
 use std::time::Duration;
 
@@ -26,20 +29,22 @@ pub(super) async fn exchange_pods(
     recorder: &mut Recorder,
 ) -> StepResult<()> {
     let Some(add_ons) = session.info.add_ons.clone() else { return Ok(()) };
-    let (dns, traefik) = (add_ons.outgoing_dns(), add_ons.outgoing_traefik.as_deref());
-    if dns.or(traefik).is_none() {
+    let dns_image = add_ons.outgoing_dns();
+    let traefik_image = add_ons.outgoing_traefik.as_deref();
+    if dns_image.is_none() && traefik_image.is_none() {
         return Ok(());
     }
     recorder.set_activity("replacing add-on pods with ones that shut down gracefully");
     let api = session.cluster.api().await.map_err(|error| error.to_string());
-    let (owner, is_halted) = (&spare_owner(session, recorder), &|| recorder.forward_halt_reason().is_some());
+    let owner = &spare_owner(session, recorder);
+    let is_halted = &|| recorder.forward_halt_reason().is_some();
     let exchange = async |add_on, image: Option<&str>, may_begin: bool| match image {
         Some(image) => exchange_all(api.as_ref()?, add_on, may_begin.then_some(image), owner, is_halted).await,
         None => Ok(()),
     };
     let (dns, traefik) = tokio::join!(
-        exchange(ExchangedAddOn::CoreDns, dns, has_spare_dns),
-        exchange(ExchangedAddOn::Traefik, traefik, true)
+        exchange(ExchangedAddOn::CoreDns, dns_image, has_spare_dns),
+        exchange(ExchangedAddOn::Traefik, traefik_image, true)
     );
     if let Err(why) = dns {
         recorder.note(format!("a DNS query may be dropped when K3s terminates the CoreDNS pod: {why}"))?;
@@ -55,7 +60,7 @@ pub(super) fn spare_owner(session: &Session, recorder: &Recorder) -> SpareOwner 
     SpareOwner { run: session.info.run.clone(), turn: session.info.name_in_cluster(), life }
 }
 
-/// Exchanges the pods with this image, one after the other.
+/// Exchanges the pods with this image, one after the other. Without an image, it only finishes an open exchange.
 async fn exchange_all(
     api: &Api,
     add_on: ExchangedAddOn,

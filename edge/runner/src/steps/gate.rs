@@ -30,7 +30,7 @@ impl Take for Gate {
         guard_after_start(session, recorder).await?;
         session.must_lift_cordon = may_be_cordoned(recorder);
         let mut expected = match recorder.proofs_for_gates() {
-            Err(unreadable) if recorder.state().turn().is_some() => {
+            Err(unreadable) if recorder.is_rolling_back() => {
                 return ask_without_proofs(session, gate_states, step, recorder, &unreadable).await;
             }
             proofs => expectation(session, step, recorder, proofs?),
@@ -42,9 +42,10 @@ impl Take for Gate {
             Ok(_) if expected.goes_back => {
                 gates::wait_for_applications(session, gate_states, (step, &expected), recorder, &mut impact).await?;
                 add_changed(session, &expected, &[], &mut impact).await;
-                read_refused_log(session, recorder).await?;
+                read_failed_version_log(session, recorder).await?;
             }
-            // Without this record, the node would roll back a healthy version after a boot.
+            // `Vouch` tells the node that the health checks have passed. Without this record, the node
+            // would roll back a healthy version after a boot.
             Ok(_) => {
                 let id = format!("{}.vouch", session.node());
                 session.note_on_node(&id, Op::Vouch).await.map_err(|error| link_fault(&error))?;
@@ -52,7 +53,7 @@ impl Take for Gate {
             Err(StepError::Failed(Fault { kind: FaultKind::GateNo | FaultKind::Inconclusive, .. }))
                 if expected.goes_back =>
             {
-                read_refused_log(session, recorder).await?
+                read_failed_version_log(session, recorder).await?
             }
             Err(_) => {}
         }
@@ -71,13 +72,14 @@ impl Take for Soak {
     ) -> StepResult<SoakProof> {
         watch_dns(session, recorder).await;
         let expected = expectation(session, step, recorder, recorder.proofs_for_gates()?);
-        let (begun, counted) = (Instant::now(), vitals::count(session).await);
+        let begun = Instant::now();
+        let metrics_at_start = vitals::read_metrics(session).await;
         let mut proof = gates::soak(session, gate_states, step, &expected, recorder).await?;
         // After a reboot there is no new version to compare.
         if recorder.plan().goal != Goal::Reboot {
             let soaked = begun.elapsed().into();
             let log = vitals::keep_log(session, expected.start_begun_since_boot, recorder).await;
-            vitals::add_changes(session, recorder, (counted, soaked), log.as_deref(), &mut proof).await?;
+            vitals::add_changes(session, recorder, (metrics_at_start, soaked), log.as_deref(), &mut proof).await?;
         }
         add_disturbed(session, recorder, &mut proof.impact).await?;
         add_changed(session, &expected, &proof.restarts, &mut proof.impact).await;
@@ -118,7 +120,7 @@ async fn ask_without_proofs(
 
 /// Reads the failed version's log. This happens only after the rollback, because nothing may delay stopping a version
 /// that failed a health check.
-async fn read_refused_log(session: &mut Session, recorder: &mut Recorder) -> StepResult<()> {
+async fn read_failed_version_log(session: &mut Session, recorder: &mut Recorder) -> StepResult<()> {
     let start = first_intent(recorder.records(), &format!("{}.{}", session.node(), StepKind::Start));
     let begun = session.clock.boot_time_of(start);
     if start.is_some()
@@ -136,6 +138,7 @@ pub(super) async fn watch_dns(session: &mut Session, recorder: &Recorder) {
     }
 }
 
+/// What the health checks of this step compare the cluster with. `proofs` are the results of earlier steps.
 pub(super) fn expectation(session: &Session, step: &Step, recorder: &Recorder, proofs: Proofs) -> Expectation {
     let boots = (session.clock.boot_id(), session.helper.link.identity().boot_id.as_str());
     Expectation::new(

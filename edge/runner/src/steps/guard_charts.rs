@@ -1,4 +1,7 @@
 //! The step `guard-charts`, and what else keeps a rollback from uninstalling a Helm release (ADR 0052).
+//!
+//! By default, K3s reinstalls a chart whose release has failed, which deletes the release first. A *guard* is a
+//! HelmChartConfig that Belay creates to prevent that until the run ends.
 
 use std::time::Duration;
 
@@ -42,7 +45,9 @@ impl Take for GuardCharts {
             Ok(api) => {
                 let awaited = awaited_charts(session, recorder);
                 let failed = wait_for_jobs(&api, &awaited, recorder).await;
-                if let Some(chart) = failed.filter(|_| recorder.plan().goal == Goal::Upgrade) {
+                if let Some(chart) = failed
+                    && recorder.plan().goal == Goal::Upgrade
+                {
                     let message =
                         format!("the Helm job of {chart} fails on the current version, so K3s was not stopped");
                     let job = chart.replacen('/', " job/helm-install-", 1);
@@ -67,10 +72,10 @@ impl Take for GuardCharts {
 
     /// Until the last node has ended, any server may still be rolled back.
     async fn clean_up(session: &mut Session, _: &mut GateStates, recorder: &Recorder) -> Vec<String> {
-        // An earlier run may have left one, and a restored datastore may contain one.
+        // An earlier run may have left a guard, and a restored datastore may contain one.
         let may_have_leftovers = has_charts(session) && recorder.has_any_server_begun(StepKind::Start);
         let may_have_guards = may_have_leftovers || recorder.has_any_server_begun(StepKind::GuardCharts);
-        if !recorder.do_all_end_well() || !may_have_guards || session.info.is_clone {
+        if !recorder.are_all_done_without_intervention() || !may_have_guards || session.info.is_clone {
             return Vec::new();
         }
         let removed = async { remove_guards(&session.cluster.api().await?, recorder).await };
@@ -90,11 +95,11 @@ fn awaited_charts(session: &Session, recorder: &Recorder) -> Vec<String> {
     let (plan, Some(cluster)) = (recorder.plan(), &session.cluster.before.cluster) else { return Vec::new() };
     let is_mixed = recorder.has_any_server_begun(StepKind::Start)
         || cluster.nodes.iter().any(|node| node.has_api() && node.kubelet != plan.from.tag());
-    let was_finished = |chart: &&String| cluster.chart_jobs.iter().flatten().all(|job| !installs(job, chart));
+    let was_finished = |chart: &&String| cluster.chart_jobs.iter().flatten().all(|job| !is_install_job_of(job, chart));
     plan.guarded_charts.iter().filter(|chart| !is_mixed && was_finished(chart)).cloned().collect()
 }
 
-fn installs(job: &ChartJob, chart: &str) -> bool {
+fn is_install_job_of(job: &ChartJob, chart: &str) -> bool {
     job.name == chart.replacen('/', "/helm-install-", 1)
 }
 
@@ -103,16 +108,19 @@ fn installs(job: &ChartJob, chart: &str) -> bool {
 async fn wait_for_jobs(api: &Api, charts: &[String], recorder: &Recorder) -> Option<String> {
     let wait = Wait::begin(GuardCharts::TIME, POLL);
     loop {
-        let awaiting = retry(|| api.charts_awaiting_job(charts)).await.ok()?;
-        let (jobs, releases) = (api.chart_jobs().await.ok()?, api.failed_releases(charts).await.ok()?);
+        let pending_charts = retry(|| api.charts_awaiting_job(charts)).await.ok()?;
+        let jobs = api.chart_jobs().await.ok()?;
+        let releases = api.failed_releases(charts).await.ok()?;
         let has_failed = |chart: &&String| {
             releases.iter().any(|release| release.chart == **chart)
-                || jobs.iter().any(|job| installs(job, chart) && (job.given_up || job.failures >= MAX_FAILURES))
+                || jobs
+                    .iter()
+                    .any(|job| is_install_job_of(job, chart) && (job.given_up || job.failures >= MAX_FAILURES))
         };
-        if let Some(chart) = awaiting.iter().find(has_failed) {
+        if let Some(chart) = pending_charts.iter().find(has_failed) {
             return Some(chart.clone());
         }
-        let first = awaiting.first()?;
+        let first = pending_charts.first()?;
         wait.pause(recorder, &format!("waiting for the Helm job of {first}")).await.ok()?;
     }
 }
@@ -123,11 +131,12 @@ async fn remove_guards(api: &Api, recorder: &Recorder) -> Result<Vec<String>, Cl
     if guarded.is_empty() {
         return Ok(Vec::new());
     }
-    let (states, awaiting) = (retry(|| api.chart_states()).await?, retry(|| api.charts_awaiting_job(&guarded)).await?);
+    let states = retry(|| api.chart_states()).await?;
+    let pending_charts = retry(|| api.charts_awaiting_job(&guarded)).await?;
     let (mut removed, mut notes) = (Vec::new(), Vec::new());
     for chart in guarded {
         let state = states.iter().find(|state| state.name == chart);
-        if awaiting.contains(&chart) || state.is_some_and(|it| it.has_failed() || it.unapplied.is_some()) {
+        if pending_charts.contains(&chart) || state.is_some_and(|it| it.has_failed() || it.unapplied.is_some()) {
             notes.push(format!(
                 "kept the HelmChartConfig {chart}, because the chart is not applied and K3s could uninstall it. The next \
                  upgrade removes it"

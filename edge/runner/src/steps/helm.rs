@@ -27,43 +27,45 @@ const POLL: Duration = Duration::from_millis(500);
 /// An upgrade or a reboot fails if Helm continues to work, or if Belay cannot find out. An upgrade also fails if
 /// the jobs that it starts would uninstall a release. A rollback proceeds in all these cases.
 pub async fn wait_for_helm(session: &mut Session, recorder: &Recorder) -> Result<(), Fault> {
-    let (plan, cluster) = (recorder.plan(), session.cluster.before.cluster.as_ref());
-    let goes_back = recorder.state().turn().is_some() || plan.goal == Goal::Restore;
-    let drops_data = goes_back && !keeps_data_in_rollback(recorder);
+    let plan = recorder.plan();
+    let cluster = session.cluster.before.cluster.as_ref();
+    let is_rollback = recorder.is_rolling_back() || plan.goal == Goal::Restore;
+    let drops_data = is_rollback && !keeps_data_in_rollback(recorder);
     if session.lacks_api() || drops_data || cluster.and_then(|it| it.charts.as_ref()).is_none_or(Vec::is_empty) {
         return Ok(());
     }
-    let wait = Wait::begin(if goes_back { MAX_WAIT_IN_ROLLBACK } else { MAX_WAIT }, POLL);
-    let reruns_jobs = plan.goal == Goal::Upgrade && !goes_back;
-    let mut answered = Instant::now();
+    let wait = Wait::begin(if is_rollback { MAX_WAIT_IN_ROLLBACK } else { MAX_WAIT }, POLL);
+    let reruns_jobs = plan.goal == Goal::Upgrade && !is_rollback;
+    let mut last_response_at = Instant::now();
     loop {
         let now = session.clock.wall();
-        let asked = tokio::time::timeout(ANSWER_TIMEOUT, async {
+        let request = tokio::time::timeout(ANSWER_TIMEOUT, async {
             let api = session.cluster.api().await?;
             let work = api.helm_work(now).await?;
             let reinstalls = if reruns_jobs && work.is_none() { api.reinstalls().await? } else { Vec::new() };
             Ok::<_, ClusterError>((work, reinstalls))
         });
-        let work = match asked
-            .await
-            .map_or_else(|_| Err("the API did not respond".to_owned()), |it| it.map_err(|it| it.to_string()))
-        {
+        let response = match request.await {
+            Ok(response) => response.map_err(|error| error.to_string()),
+            Err(_) => Err("the API did not respond".to_owned()),
+        };
+        let work = match response {
             Ok((None, reinstalls)) => return refuse_reinstalls(session.node(), &reinstalls),
             Ok((Some(work), _)) => {
-                answered = Instant::now();
+                last_response_at = Instant::now();
                 work
             }
             // If K3s is stopping already, as after a resume, waiting protects nothing.
-            Err(_) if goes_back || is_going_down(session).await => return Ok(()),
+            Err(_) if is_rollback || is_going_down(session).await => return Ok(()),
             Err(error) => format!("Belay could not determine whether Helm is running: {error}"),
         };
         let not_stopped = format!("{} was not stopped: {work}", session.node());
         let fault = match wait.pause(recorder, &format!("waiting: {work}")).await {
-            Ok(()) if answered.elapsed() < shortened_in_tests(MAX_WAIT_FOR_API).duration() => {
+            Ok(()) if last_response_at.elapsed() < shortened_in_tests(MAX_WAIT_FOR_API).duration() => {
                 session.renew_lease().await?;
                 continue;
             }
-            Err(GaveUp::Late(_)) if goes_back => return Ok(()),
+            Err(GaveUp::Late(_)) if is_rollback => return Ok(()),
             Ok(()) | Err(GaveUp::Late(_)) => Fault::refused(not_stopped).with_code(belay_facts::ErrorCode::TimedOut),
             Err(halt) => halt.fault(&not_stopped),
         };

@@ -1,4 +1,6 @@
 //! The steps `hooks` and `update`, and the second call of each hook at the end of the run.
+//!
+//! A *hook* is a user's program on the node. It is called before K3s stops, and again after the run with its outcome.
 
 use std::time::Duration;
 
@@ -28,9 +30,10 @@ impl Take for Hooks {
     /// Calls the hooks in reverse order with the run's outcome, and returns a note for each. A failing hook does not
     /// change the outcome.
     async fn clean_up(session: &mut Session, _: &mut GateStates, recorder: &Recorder) -> Vec<String> {
-        let Some((end, _)) = recorder.coming_end().filter(|_| recorder.has_begun(StepKind::Hooks)) else {
+        let Some((end, _)) = recorder.coming_end() else { return Vec::new() };
+        if !recorder.has_begun(StepKind::Hooks) {
             return Vec::new();
-        };
+        }
         let mut notes = Vec::new();
         for hook in recorder.plan().host.hooks.iter().rev() {
             notes.extend(call(session, recorder, hook, Some(end)).await.unwrap_or_else(|fault| Some(fault.message)));
@@ -83,11 +86,13 @@ async fn call(
     // Another hook may still run, if an earlier coordinator has started it.
     let host = &recorder.plan().host;
     let longest: Span = host.hooks.iter().chain(&host.updates).map(|hook| hook.deadline).max().unwrap_or_default();
-    let (begun, patience) = (Instant::now(), longest + hook.deadline + GRACE);
-    let mut heard = begun;
+    let is_after_run = end.is_some();
+    let begun = Instant::now();
+    let time_limit = longest + hook.deadline + GRACE;
+    let mut last_response_at = begun;
     recorder.set_activity(&format!("running the hook {}", hook.name));
-    while begun.elapsed() < patience.duration() {
-        if end.is_none() {
+    while begun.elapsed() < time_limit.duration() {
+        if !is_after_run {
             session.renew_lease().await?;
         }
         let reply = session.ask_helper(&request, "run a hook", GRACE).await.map_err(|error| {
@@ -95,14 +100,14 @@ async fn call(
             Fault { message: format!("{subject}: {}", fault.message), ..fault }
         });
         // A run that has ended is never resumed, so this is the only chance to make the `after` call.
-        if end.is_some()
+        if is_after_run
             && reply.as_ref().is_err_and(|it| it.kind.leaves_outcome_unknown())
-            && heard.elapsed() < GRACE.duration()
+            && last_response_at.elapsed() < GRACE.duration()
         {
             tokio::time::sleep(RECONNECT).await;
             continue;
         }
-        heard = Instant::now();
+        last_response_at = Instant::now();
         match reply? {
             Reply::Hook(HookState::NotBegun) => return Ok(None),
             Reply::Hook(HookState::Ended { failure, last_line }) => {
@@ -115,7 +120,7 @@ async fn call(
             _ => tokio::time::sleep(POLL).await,
         }
     }
-    Err(failed(format!("{subject}, is still running after {patience}, and systemd cannot stop it")))
+    Err(failed(format!("{subject}, is still running after {time_limit}, and systemd cannot stop it")))
 }
 
 fn input(session: &Session, recorder: &Recorder, end: Option<EndState>) -> HookInput {

@@ -64,11 +64,10 @@ async fn add_images(session: &mut Session, step: &Step, recorder: &mut Recorder)
 /// Repeats `images`, because the node may have waited a long time for its turn. An archive without an image list cannot
 /// be rechecked.
 pub async fn ensure_images(session: &mut Session, recorder: &mut Recorder) -> StepResult<()> {
-    let step = recorder.plan().steps().find(|step| step.kind == StepKind::Images).cloned();
-    let step = step.filter(|_| recorder.plan().goal != Goal::Restore);
-    let Some(step) = step.filter(|_| wanted_images(session).is_some_and(|images| !images.wanted.is_empty())) else {
+    let Some(step) = recorder.plan().steps().find(|step| step.kind == StepKind::Images).cloned() else { return Ok(()) };
+    if recorder.plan().goal == Goal::Restore || wanted_images(session).is_none_or(|images| images.wanted.is_empty()) {
         return Ok(());
-    };
+    }
     // Another attempt would fail for the same reason, and count against the same pull rate limit.
     if let Some(left) = recorder.proof::<Images>()?.map(|proof| proof.left).filter(|left| !left.is_empty()) {
         let says = format!(
@@ -113,9 +112,9 @@ async fn request_images(session: &mut Session, step: &Step, recorder: &Recorder)
     };
     // An archive is large, so it is sent only to a node that lacks an image.
     if !images.wanted.is_empty() {
-        let without = Op::Images(Images { archive: None, ..images.clone() });
+        let without_archive = Op::Images(Images { archive: None, ..images.clone() });
         if let found @ Reply::Probe(StepProbe::Done { .. }) =
-            session.request_step(step, StepMode::Probe, without, |_| {}).await?
+            session.request_step(step, StepMode::Probe, without_archive, |_| {}).await?
         {
             return Ok(found);
         }

@@ -1,4 +1,5 @@
-//! The step `kured`, and the release of kured's lock.
+//! The step `kured`, and the release of kured's lock. kured is a daemon that reboots nodes. A run holds its lock, so
+//! that kured reboots no node in the meantime.
 
 use std::time::Duration;
 
@@ -24,14 +25,16 @@ impl Take for Kured {
         step: &Step,
         recorder: &mut Recorder,
     ) -> StepResult<Summary> {
-        let (wait, plan) = (Wait::begin(step.deadline, POLL), recorder.plan());
+        let wait = Wait::begin(step.deadline, POLL);
+        let plan = recorder.plan();
         let kured = plan.host.kured.as_deref().unwrap_or_default();
+        // The lock must last for all later steps.
         let lasts = plan.steps().skip_while(|other| other.id != step.id).skip(1).map(|step| step.deadline).sum();
         loop {
             session.renew_lease().await?;
             let nodes = plan.preconditions.nodes.iter().cloned().collect();
             let claim = KuredClaim { run: plan.id.clone(), now: session.clock.wall(), lasts, nodes };
-            let waits = match async { session.cluster.api().await?.take_kured_lock(kured, &claim).await }.await {
+            let obstacle = match async { session.cluster.api().await?.take_kured_lock(kured, &claim).await }.await {
                 Ok(KuredLock::Taken) => return Ok(Summary { says: "Belay holds the lock".to_owned() }),
                 Ok(KuredLock::HeldByHand(who)) => {
                     return Ok(Summary { says: format!("`{who}` already holds the lock") });
@@ -46,23 +49,26 @@ impl Take for Kured {
                     error.to_string()
                 }
             };
-            wait.pause(recorder, &waits).await.map_err(|why| {
-                why.fault(&format!("{} was not stopped: {waits}", session.node()))
+            wait.pause(recorder, &obstacle).await.map_err(|why| {
+                why.fault(&format!("{} was not stopped: {obstacle}", session.node()))
                     .with_hint(format!("check the log of {kured} to see what kured is waiting for"))
             })?;
         }
     }
 
     async fn clean_up(session: &mut Session, _: &mut GateStates, recorder: &Recorder) -> Vec<String> {
-        Vec::from_iter(give_lock_back(&mut session.cluster, recorder).await)
+        Vec::from_iter(release_lock(&mut session.cluster, recorder).await)
     }
 }
 
 /// Releases the lock after the last node, and returns a note if the run held it or may still hold it. While a node
 /// needs manual intervention, the lock is kept until it expires, because one more reboot could cost the cluster its
 /// quorum.
-async fn give_lock_back(cluster: &mut ClusterAccess, recorder: &Recorder) -> Option<String> {
-    let kured = recorder.plan().host.kured.as_deref().filter(|_| recorder.do_all_end_well())?;
+async fn release_lock(cluster: &mut ClusterAccess, recorder: &Recorder) -> Option<String> {
+    let kured = recorder.plan().host.kured.as_deref()?;
+    if !recorder.are_all_done_without_intervention() {
+        return None;
+    }
     if !recorder.has_begun(StepKind::Kured) && !recorder.has_any_node_done(StepKind::Kured) {
         return None;
     }

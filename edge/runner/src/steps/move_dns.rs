@@ -16,35 +16,42 @@ use crate::steps::wait::{GaveUp, Wait};
 
 const POLL: Duration = Duration::from_millis(500);
 /// If the node stays down, this pod may be the cluster's only DNS server until someone intervenes.
-const LIFE: Span = Span::seconds(30 * 24 * 60 * 60);
+const SPARE_POD_LIFETIME: Span = Span::seconds(30 * 24 * 60 * 60);
 /// How long the cleanup for a node waits for the regular CoreDNS pod.
-const RETURN: Duration = Duration::from_secs(120);
+const REGULAR_POD_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// This never fails, because a reboot without it is no worse than a manual reboot.
 pub async fn move_dns(session: &mut Session, step: &Step, recorder: &mut Recorder) -> StepResult<MoveProof> {
-    let (wait, cordon) = (Wait::begin(step.deadline, POLL), cordon_for(session, step, recorder));
-    let owner = SpareOwner { run: session.info.run.clone(), turn: session.info.name_in_cluster(), life: LIFE };
+    let wait = Wait::begin(step.deadline, POLL);
+    let cordon = cordon_for(session, step, recorder);
+    let owner =
+        SpareOwner { run: session.info.run.clone(), turn: session.info.name_in_cluster(), life: SPARE_POD_LIFETIME };
     let why = loop {
-        let waits = match go_on(&mut session.cluster, &cordon, &owner).await {
+        let obstacle = match advance_move(&mut session.cluster, &cordon, &owner).await {
             Ok(SpareState::Ready) => {
                 return prove(session, step, recorder, "no CoreDNS pod serves DNS on this node".to_owned()).await;
             }
             Ok(SpareState::Impossible(why)) => break why,
             Err(error) if error.is_denied() => break error.to_string(),
-            Ok(SpareState::Starting(waits)) => waits,
+            Ok(SpareState::Starting(obstacle)) => obstacle,
             Err(error) => error.to_string(),
         };
         match wait.pause(recorder, "waiting for CoreDNS on another node").await {
             Ok(()) => {}
             Err(GaveUp::Halted(_)) => return Ok(MoveProof::saying("stopped waiting")),
-            Err(GaveUp::Late(after)) => break format!("no pod was ready elsewhere after {after}. {waits}"),
+            Err(GaveUp::Late(after)) => break format!("no pod was ready elsewhere after {after}. {obstacle}"),
         }
     };
     recorder.note(format!("DNS may be unavailable while {} reboots: {}", cordon.node, why.trim()))?;
     Ok(MoveProof::saying("CoreDNS stays on this node"))
 }
 
-async fn go_on(cluster: &mut ClusterAccess, cordon: &Cordon, owner: &SpareOwner) -> Result<SpareState, ClusterError> {
+/// Does one poll of the move. `Ready` means that no CoreDNS pod on the node serves DNS any more.
+async fn advance_move(
+    cluster: &mut ClusterAccess,
+    cordon: &Cordon,
+    owner: &SpareOwner,
+) -> Result<SpareState, ClusterError> {
     let api = cluster.api().await?;
     let (here, elsewhere): (Vec<_>, Vec<_>) =
         api.dns_nodes().await?.into_iter().partition(|(node, _)| *node == cordon.node);
@@ -67,13 +74,13 @@ pub fn may_have_moved_dns(recorder: &Recorder) -> bool {
 }
 
 /// Waits while Belay's spare pod is the only DNS pod that responds. Returns a note if the spare pod has to stay.
-pub async fn wait_for_own_dns(cluster: &mut ClusterAccess, recorder: &Recorder) -> Option<String> {
+pub async fn wait_for_regular_dns(cluster: &mut ClusterAccess, recorder: &Recorder) -> Option<String> {
     let begun = Instant::now();
     while may_have_moved_dns(recorder) {
         let nodes = cluster.api().await.ok()?.dns_nodes().await.ok()?;
         if nodes.is_empty() || nodes.iter().any(|(_, is_of_belay)| !is_of_belay) {
             break;
-        } else if begun.elapsed() >= RETURN {
+        } else if begun.elapsed() >= REGULAR_POD_TIMEOUT {
             return Some(
                 "CoreDNS has no ready pod, so Belay's spare DNS pod stays; to remove it later, run: belay tend"
                     .to_owned(),

@@ -75,9 +75,9 @@ async fn make_clone(session: &mut Session, step: &Step, recorder: &Recorder) -> 
 
 async fn start(session: &mut Session, step: &Step, recorder: &Recorder) -> StepResult<StartProof> {
     // A clone runs at a low priority, so its own first start predicts its speed better than the live K3s does.
-    let first = session.rehearsing.seen.old.as_ref().map_or(0, |old| old.ready_ms);
-    let step = Step { deadline: step.deadline.max(Span::millis(first.saturating_mul(4))), ..step.clone() };
-    if recorder.state().turn().is_some() {
+    let first_start_millis = session.rehearsing.seen.old.as_ref().map_or(0, |old| old.ready_ms);
+    let step = Step { deadline: step.deadline.max(Span::millis(first_start_millis.saturating_mul(4))), ..step.clone() };
+    if recorder.is_rolling_back() {
         session.rehearsing.phase = Phase::Back;
     } else {
         session.rehearsing.old_log = log_since(session, recorder, StepKind::MakeClone).await;
@@ -98,7 +98,7 @@ async fn start(session: &mut Session, step: &Step, recorder: &Recorder) -> StepR
             }
             Err(fault.into())
         }
-        left => left,
+        other_error => other_error,
     }
 }
 
@@ -141,7 +141,8 @@ async fn note_usage(session: &mut Session) {
     let Ok(Reply::Usage { memory, datastore, disk, .. }) = usage else { return };
     let is_old = session.rehearsing.phase == Phase::Old;
     let start = session.rehearsing.start();
-    (start.memory, start.datastore) = (memory, datastore);
+    start.memory = memory;
+    start.datastore = datastore;
     // What `stage` adds while the old version runs belongs to the new one.
     if !is_old || start.disk == 0 {
         start.disk = disk;

@@ -43,11 +43,12 @@ pub(super) fn read_answer<P: DeserializeOwned>(step: &Step, proof: Value) -> Res
         .map_err(|why| Fault::failed(format!("the helper's result for {} cannot be read: {why}", step.id)))
 }
 
-/// The request to the helper for this step. `None` if the step runs entirely in the coordinator.
+/// The request to the helper for this step. `None` if the step runs entirely in the coordinator. `seen` is the highest
+/// datastore revision that a client may have read.
 pub(super) fn node_request(session: &Session, step: &Step, seen: u64) -> Option<Op> {
     let (tag, restore) = (session.helper.target.new_version.clone(), session.restore.as_ref());
     let artifact = session.artifact.as_ref();
-    let given = StepInputs {
+    let inputs = StepInputs {
         plan: session.plan,
         reserve: reserved_bytes(session),
         artifact: artifact.map(|artifact| ArtifactSpec { tag, digest: artifact.sha256, size: artifact.size }),
@@ -60,7 +61,7 @@ pub(super) fn node_request(session: &Session, step: &Step, seen: u64) -> Option<
         earlier: restore.map(|restore| (restore.what, restore.run.clone())),
         together: restore.and_then(|restore| restore.together.clone()),
     };
-    (step.kind.declaration().request)(&given)
+    (step.kind.declaration().request)(&inputs)
 }
 
 /// How many bytes the node reserves on its disk: for the copy of `server/` that `keep` makes, 20 % more because the

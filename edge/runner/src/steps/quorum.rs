@@ -16,7 +16,7 @@ use crate::steps::Take;
 use crate::steps::wait::{GaveUp, Wait};
 
 /// How old an answer may be when the server is stopped.
-const FRESH: Duration = Duration::from_secs(2);
+const MAX_ANSWER_AGE: Duration = Duration::from_secs(2);
 /// The delay between two attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -36,7 +36,7 @@ async fn wait_for_quorum(session: &mut Session, step: &Step, recorder: &mut Reco
     let wait = Wait::begin(step.deadline, RETRY_INTERVAL);
     let fault = loop {
         session.renew_lease().await?;
-        let why = match ask(session, recorder.state().turn().is_some()).await {
+        let why = match check_quorum(session, recorder.is_rolling_back()).await {
             Ok(proof) => return Ok(proof),
             Err(why) => why,
         };
@@ -54,23 +54,26 @@ async fn wait_for_quorum(session: &mut Session, step: &Step, recorder: &mut Reco
 /// Makes sure that the quorum check is recent just before a stop, and records a repeated check in the journal. During a
 /// rollback, a server whose own etcd member is unhealthy may always be stopped, because the others lose nothing.
 pub async fn ensure_fresh_quorum(session: &mut Session, step: &Step, recorder: &mut Recorder) -> StepResult<()> {
-    let goes_back = recorder.state().turn().is_some();
-    if !goes_back && session.peers.age().is_some_and(|age| age <= FRESH) {
+    let is_rollback = recorder.is_rolling_back();
+    if !is_rollback && session.peers.age().is_some_and(|age| age <= MAX_ANSWER_AGE) {
         return Ok(());
     }
     // Stopping a server without etcd does not affect quorum, and the faulty version must not keep running just to keep
     // the API available.
-    if goes_back && !session.info.has_etcd {
+    if is_rollback && !session.info.has_etcd {
         return Ok(());
     }
-    if goes_back && session.helper.etcd_status(&mut session.cluster).await.is_ok_and(|own| own.healthy != Some(true)) {
+    if is_rollback
+        && session.helper.etcd_status(&mut session.cluster).await.is_ok_and(|etcd| etcd.healthy != Some(true))
+    {
         return Ok(());
     }
     let QuorumProof { says, .. } = wait_for_quorum(session, step, recorder).await?;
     Ok(recorder.note(format!("checked quorum again before {}: {says}", step.id))?)
 }
 
-async fn ask(session: &mut Session, goes_back: bool) -> Result<QuorumProof, String> {
+/// Checks once that the cluster keeps its quorum and its API without this server. The error says why it would not.
+async fn check_quorum(session: &mut Session, is_rollback: bool) -> Result<QuorumProof, String> {
     if !session.info.has_etcd {
         return Ok(QuorumProof {
             says: keeps_api(&session.peers.ask_other_apis(&session.cluster.before).await)?,
@@ -78,14 +81,18 @@ async fn ask(session: &mut Session, goes_back: bool) -> Result<QuorumProof, Stri
         });
     }
     // If every etcd member also runs the API, checking quorum is sufficient.
-    if session.is_split() && !session.lacks_api() && !goes_back {
+    if session.is_split() && !session.lacks_api() && !is_rollback {
         keeps_api(&session.peers.ask_other_apis(&session.cluster.before).await)?;
     }
-    let own = session.helper.etcd_status(&mut session.cluster).await?;
+    let local_etcd = session.helper.etcd_status(&mut session.cluster).await?;
     let peers = session.peers.ask_members(&session.cluster.before).await;
-    let says = keeps_quorum(&own, &peers)?;
-    let told = |etcd: &belay_facts::EtcdFacts| json!({ "healthy": etcd.healthy, "leads": etcd.leads, "applied": etcd.applied });
+    let says = keeps_quorum(&local_etcd, &peers)?;
     let servers: serde_json::Map<String, Value> =
-        peers.iter().filter_map(|(name, etcd)| Some((name.clone(), told(etcd.as_ref().ok()?)))).collect();
-    Ok(QuorumProof { says, members: json!({ "own": told(&own), "servers": servers }) })
+        peers.iter().filter_map(|(name, etcd)| Some((name.clone(), summarize(etcd.as_ref().ok()?)))).collect();
+    Ok(QuorumProof { says, members: json!({ "own": summarize(&local_etcd), "servers": servers }) })
+}
+
+/// The parts of a member's status that the journal records.
+fn summarize(etcd: &belay_facts::EtcdFacts) -> Value {
+    json!({ "healthy": etcd.healthy, "leads": etcd.leads, "applied": etcd.applied })
 }

@@ -26,11 +26,11 @@ pub const NEEDLESS: &str = "skipped, because the node requires no reboot";
 const ANSWER_TIME: Span = Span::seconds(30);
 
 /// How far the reboot of a node is.
-enum Stand {
-    NotAsked,
-    GoesDown,
-    StartsK3s,
-    Back,
+enum RebootPhase {
+    NotRequested,
+    ShuttingDown,
+    StartingK3s,
+    Finished,
 }
 
 /// Only a `Refused` fault means that the node was not touched. If Belay runs on the node itself, the shutdown ends this wait.
@@ -41,18 +41,21 @@ impl Take for Reboot {
         step: &Step,
         recorder: &mut Recorder,
     ) -> StepResult<Rebooted> {
-        let (mut begun, deadline) = (Instant::now(), shortened_in_tests(step.deadline));
-        let (short, node) = (Step { deadline: ANSWER_TIME, ..step.clone() }, session.node().to_owned());
+        let mut begun = Instant::now();
+        let deadline = shortened_in_tests(step.deadline);
+        let step_with_short_deadline = Step { deadline: ANSWER_TIME, ..step.clone() };
+        let node = session.node().to_owned();
+        // Why the last reboot request failed. It counts only if the next poll shows that the node has not received it.
         let mut refusal: Option<Fault> = None;
         loop {
             let is_late = begun.elapsed() >= deadline.duration();
-            let waits = match (find_stand(session, &short).await, refusal.take()) {
+            let status = match (read_phase(session, &step_with_short_deadline).await, refusal.take()) {
                 (Err(fault), _) if fault.kind == FaultKind::Fenced => return Err(fault.into()),
                 (Err(fault), _) => format!("{node} is not responding: {}", fault.message),
-                (Ok(Stand::NotAsked), Some(fault)) if is_late || !fault.kind.leaves_outcome_unknown() => {
+                (Ok(RebootPhase::NotRequested), Some(fault)) if is_late || !fault.kind.leaves_outcome_unknown() => {
                     return Err(Fault { kind: FaultKind::Refused, ..fault }.into());
                 }
-                (Ok(Stand::NotAsked), _) => {
+                (Ok(RebootPhase::NotRequested), _) => {
                     refusal = match is_reboot_needless(session, recorder).await {
                         Ok(true) => return Ok(Rebooted { says: NEEDLESS.to_owned(), needless: true, boot_id: None }),
                         Ok(false) => {
@@ -60,33 +63,38 @@ impl Take for Reboot {
                             Box::pin(ensure_prepared(session, step, recorder)).await?;
                             // The deadline applies only to the boot, so the time spent waiting is excluded.
                             begun += waits_since.elapsed();
-                            match ask_for_reboot(session, &short, recorder).await {
+                            match ask_for_reboot(session, &step_with_short_deadline, recorder).await {
                                 Err(StepError::Failed(fault)) => Some(fault),
-                                asked => asked.map(|()| None)?,
+                                Err(error) => return Err(error),
+                                Ok(()) => None,
                             }
                         }
                         Err(fault) => Some(fault),
                     };
                     continue;
                 }
-                (Ok(Stand::GoesDown), _) => format!("{node} has not shut down yet"),
+                (Ok(RebootPhase::ShuttingDown), _) => format!("{node} has not shut down yet"),
                 // The health checks give the best explanation of why K3s does not start.
-                (Ok(Stand::StartsK3s), _) if !is_late => format!("{node} has booted, and K3s is starting"),
-                (Ok(Stand::StartsK3s | Stand::Back), _) => return Ok(prove(session, gate_states, step, recorder).await),
+                (Ok(RebootPhase::StartingK3s), _) if !is_late => format!("{node} has booted, and K3s is starting"),
+                (Ok(RebootPhase::StartingK3s | RebootPhase::Finished), _) => {
+                    return Ok(finish_reboot(session, gate_states, step, recorder).await);
+                }
             };
             if is_late {
                 let hint = format!("check the console of {node}; its boot menu may offer the previous kernel");
-                let message = format!("{node} did not finish rebooting within {deadline} ({waits})");
+                let message = format!("{node} did not finish rebooting within {deadline} ({status})");
                 return Err(Fault::new(FaultKind::Human, message).with_hint(hint).into());
             }
-            recorder.set_activity(&waits);
+            recorder.set_activity(&status);
             tokio::time::sleep(POLL).await;
         }
     }
 }
 
-/// The node is queried when its turn comes, because the system update determines whether it needs a reboot, and someone
-/// else may have rebooted it in the meantime.
+/// Whether the reboot can be skipped.
+///
+/// The node is queried just before its reboot, because the system update determines whether it needs a reboot, and
+/// someone else may have rebooted it in the meantime.
 pub async fn is_reboot_needless(session: &mut Session, recorder: &Recorder) -> Result<bool, Fault> {
     if recorder.plan().host.reboot.as_ref().is_none_or(|reboot| reboot.always) {
         return Ok(false);
@@ -106,16 +114,16 @@ async fn ensure_prepared(session: &mut Session, step: &Step, recorder: &Recorder
     wait_until_node_can_go(session, recorder).await
 }
 
-async fn find_stand(session: &mut Session, step: &Step) -> Result<Stand, Fault> {
+async fn read_phase(session: &mut Session, step: &Step) -> Result<RebootPhase, Fault> {
     let reply = session.request_step(step, StepMode::Probe, Op::Reboot(Reboot), |_| {}).await;
     let Reply::Probe(StepProbe::Done { proof }) = reply.map_err(|error| link_fault(&error))? else {
-        return Ok(Stand::NotAsked);
+        return Ok(RebootPhase::NotRequested);
     };
-    let seen = session.observe().await.map_err(|error| link_fault(&error))?;
+    let unit = session.observe().await.map_err(|error| link_fault(&error))?;
     Ok(match read_answer::<RebootProof>(step, proof)? {
-        proof if proof.ending_boot == seen.boot_id => Stand::GoesDown,
-        _ if seen.queued || seen.active_state == "activating" => Stand::StartsK3s,
-        _ => Stand::Back,
+        proof if proof.ending_boot == unit.boot_id => RebootPhase::ShuttingDown,
+        _ if unit.queued || unit.active_state == "activating" => RebootPhase::StartingK3s,
+        _ => RebootPhase::Finished,
     })
 }
 
@@ -139,7 +147,12 @@ async fn ask_for_reboot(session: &mut Session, step: &Step, recorder: &mut Recor
     reply.map(drop).map_err(|error| link_fault(&error).into())
 }
 
-async fn prove(session: &mut Session, gate_states: &mut GateStates, step: &Step, recorder: &Recorder) -> Rebooted {
+async fn finish_reboot(
+    session: &mut Session,
+    gate_states: &mut GateStates,
+    step: &Step,
+    recorder: &Recorder,
+) -> Rebooted {
     gate_states.since_start = SinceStart::default();
     // K3s may have renewed its certificates. If they cannot be read now, the health checks report that error.
     let _ = session.renew_credentials().await;
@@ -147,7 +160,7 @@ async fn prove(session: &mut Session, gate_states: &mut GateStates, step: &Step,
         gate_states.peers.note_leases(&mut session.cluster).await;
     }
     let since = first_intent(recorder.records(), &step.id).map(|intent| session.clock.wall().duration_since(intent.at));
-    let away = Span::seconds(since.and_then(|since| since.as_secs().try_into().ok()).unwrap_or(0));
+    let downtime = Span::seconds(since.and_then(|since| since.as_secs().try_into().ok()).unwrap_or(0));
     let boot_id = Some(session.helper.link.identity().boot_id.clone());
-    Rebooted { says: format!("up again {away} after this step started"), needless: false, boot_id }
+    Rebooted { says: format!("up again {downtime} after this step started"), needless: false, boot_id }
 }

@@ -1,4 +1,5 @@
-//! The step `spare-pods`.
+//! The step `spare-pods`: starts extra pods for CoreDNS and the load balancers, which keep serving while K3s replaces
+//! the regular ones. Before a reboot, it moves CoreDNS to another node instead.
 
 use std::time::Duration;
 
@@ -15,13 +16,14 @@ use crate::steps::Take;
 use crate::steps::absence::wait_until_node_can_go;
 use crate::steps::drain::ensure_still_drained;
 use crate::steps::exchange_pods::{exchange_pods, spare_owner};
-use crate::steps::move_dns::{move_dns, wait_for_own_dns};
+use crate::steps::move_dns::{move_dns, wait_for_regular_dns};
 use crate::steps::reboot::{NEEDLESS, is_reboot_needless};
 use crate::steps::route_recheck::ensure_routes_still_work;
 use crate::steps::wait::Wait;
 
 const POLL: Duration = Duration::from_millis(200);
 
+/// The name of an add-on, and the consequence if it has no spare pod.
 const WITHOUT_DNS: (&str, &str) = ("CoreDNS", "the cluster has no DNS until the new pod is ready");
 const WITHOUT_BALANCER: (&str, &str) =
     ("a load balancer", "its Ingress routes are unavailable on that node until the new pod is ready");
@@ -48,13 +50,16 @@ impl Take for SparePods {
     /// Also removes the objects that the health checks created.
     async fn clean_up(session: &mut Session, gate_states: &mut GateStates, recorder: &Recorder) -> Vec<String> {
         let needs_human = recorder.coming_end().is_some_and(|(end, _)| end == EndState::NeedsHuman);
-        let is_unwell =
+        let is_unhealthy =
             needs_human || recorder.records().iter().filter_map(Record::impact).any(|it| it.unfinished.is_some());
-        let mut notes =
-            Vec::from_iter(if is_unwell { None } else { wait_for_own_dns(&mut session.cluster, recorder).await });
+        let mut notes = Vec::from_iter(if is_unhealthy {
+            None
+        } else {
+            wait_for_regular_dns(&mut session.cluster, recorder).await
+        });
         let restored = recorder.plan().restore.as_ref().map(|source| source.run.as_str());
         gate_states.canary_pod.finish().await;
-        notes.extend(session.clean_cluster(restored, is_unwell).await);
+        notes.extend(session.clean_cluster(restored, is_unhealthy).await);
         notes
     }
 }
@@ -64,8 +69,8 @@ async fn start_spare_pods(session: &mut Session, step: &Step, recorder: &mut Rec
     let owner = spare_owner(session, recorder);
     let wait = Wait::begin(step.deadline, POLL);
     let (dns, balancers) = loop {
-        let (dns, balancers) =
-            (states(start_dns(session, &owner).await), states(start_balancers(session, &owner).await));
+        let dns = states(start_dns(session, &owner).await);
+        let balancers = states(start_balancers(session, &owner).await);
         let is_starting = dns.iter().chain(&balancers).any(|state| matches!(state, SpareState::Starting(_)));
         if !is_starting || wait.pause(recorder, "waiting for the spare pods").await.is_err() {
             break (dns, balancers);

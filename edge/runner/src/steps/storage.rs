@@ -28,31 +28,34 @@ impl Take for Storage {
         let (wait, kinds) = (Wait::begin(step.deadline, POLL), &recorder.plan().host.storage);
         loop {
             session.renew_lease().await?;
-            let waits = match unwell(&mut session.cluster, kinds).await {
-                Ok(unwell) if unwell.is_empty() => break,
-                Ok(unwell) => format!("not as healthy as before the run: {}", a_few(&unwell)),
+            let obstacle = match list_unhealthy(&mut session.cluster, kinds).await {
+                Ok(unhealthy) if unhealthy.is_empty() => break,
+                Ok(unhealthy) => format!("not as healthy as before the run: {}", a_few(&unhealthy)),
                 Err(error) => {
                     // The connection may be from before the upgrade of the server.
                     let _ = session.renew_credentials().await;
                     error.to_string()
                 }
             };
-            wait.pause(recorder, &waits)
+            wait.pause(recorder, &obstacle)
                 .await
-                .map_err(|why| why.fault(&format!("{} was not stopped: {waits}", session.node())).with_hint(HINT))?;
+                .map_err(|why| why.fault(&format!("{} was not stopped: {obstacle}", session.node())).with_hint(HINT))?;
         }
         Ok(Summary { says: format!("as healthy as before: {}", recorder.plan().host.storage_names()) })
     }
 }
 
-async fn unwell(cluster: &mut ClusterAccess, kinds: &[StorageKind]) -> Result<Vec<String>, ClusterError> {
-    let (api, mut unwell) = (cluster.api().await?, Vec::new());
+/// Describes the storage objects that were healthy before the run and are not now.
+async fn list_unhealthy(cluster: &mut ClusterAccess, kinds: &[StorageKind]) -> Result<Vec<String>, ClusterError> {
+    let api = cluster.api().await?;
+    let mut unhealthy = Vec::new();
     for kind in kinds {
         let before = cluster.before.cluster.as_ref().and_then(|it| it.healthy_storage.get(&kind.name));
         let Some(before) = before else { continue };
         // A server that has just started may not serve the kind yet, which does not mean that its objects are deleted.
         let absent = || ClusterError::Absent { asking: format!("listing the {} objects", kind.kind) };
-        unwell.extend(kind.unwell(before, &api.objects(&kind.api_version, &kind.kind, "").await?.ok_or_else(absent)?));
+        unhealthy
+            .extend(kind.unwell(before, &api.objects(&kind.api_version, &kind.kind, "").await?.ok_or_else(absent)?));
     }
-    Ok(unwell)
+    Ok(unhealthy)
 }

@@ -38,7 +38,7 @@ pub async fn read_known_errors(session: &mut Session) -> Option<BTreeSet<String>
 }
 
 /// Reads the K3s metrics, which count from its start. Returns `None` for an agent, whose session uses the API of a server.
-pub async fn count(session: &mut Session) -> Option<MetricsSnapshot> {
+pub async fn read_metrics(session: &mut Session) -> Option<MetricsSnapshot> {
     if session.lacks_api() {
         return None;
     }
@@ -84,29 +84,30 @@ fn length_of_start(node: &str, recorder: &Recorder) -> Option<Span> {
 }
 
 /// Adds to the result of `soak` how the new version behaves differently, and the data that a later comparison needs.
-/// `begun` holds the metrics from the start of the soak.
+/// `soak_start` holds the metrics from the start of the soak.
 pub async fn add_changes(
     session: &mut Session,
     recorder: &Recorder,
-    (begun, soaked): (Option<MetricsSnapshot>, Span),
+    (soak_start, soak_duration): (Option<MetricsSnapshot>, Span),
     log: Option<&str>,
     proof: &mut SoakProof,
 ) -> StepResult<()> {
-    let now = count(session).await;
+    let now = read_metrics(session).await;
     let BaselineProof { counted: before, known_errors, .. } = recorder.proof::<Baseline>()?.unwrap_or_default();
     if let Some((log, known)) = log.zip(known_errors) {
         let new = new_errors(log, &known, length_of_start(session.node(), recorder));
-        let changes = match (before, begun, &now) {
-            (Some(before), Some(begun), Some(now)) => {
+        let changes = match (before, soak_start, &now) {
+            (Some(before), Some(soak_start), Some(now)) => {
                 let seconds = u64::try_from(session.clock.wall().as_second()).unwrap_or(0);
-                let lived = Span::seconds(seconds.saturating_sub(before.started));
-                Changes::new((&before, lived), (&now.since(&begun), soaked), new)
+                let previous_uptime = Span::seconds(seconds.saturating_sub(before.started));
+                Changes::new((&before, previous_uptime), (&now.since(&soak_start), soak_duration), new)
             }
             _ => Changes { compared: Vec::new(), new_errors: new },
         };
         proof.impact.changes = Some(changes);
     }
-    (proof.counted, proof.pods) = (now, list_pods(&mut session.cluster, &session.info.name).await);
-    proof.k3s = session.observe().await.ok().map(|seen| K3sLife { boot: seen.boot_id, restarts: seen.restarts });
+    proof.pods = list_pods(&mut session.cluster, &session.info.name).await;
+    proof.counted = now;
+    proof.k3s = session.observe().await.ok().map(|unit| K3sLife { boot: unit.boot_id, restarts: unit.restarts });
     Ok(())
 }

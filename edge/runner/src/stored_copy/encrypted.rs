@@ -16,41 +16,44 @@ use sha2::{Digest as _, Sha256};
 use super::keys::{Identities, encryptor};
 
 /// Hashes all that passes through it.
-struct Hashing<T>(T, Sha256);
+struct Hashing<T> {
+    inner: T,
+    hasher: Sha256,
+}
 
 impl<T> Hashing<T> {
     fn new(inner: T) -> Self {
-        Self(inner, Sha256::new())
+        Self { inner, hasher: Sha256::new() }
     }
 
     fn finish(self) -> (T, Digest) {
-        (self.0, Digest::from_bytes(self.1.finalize().into()))
+        (self.inner, Digest::from_bytes(self.hasher.finalize().into()))
     }
 }
 
 impl<R: Read> Read for Hashing<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.0.read(buffer)?;
-        self.1.update(buffer.get(..read).unwrap_or_default());
+        let read = self.inner.read(buffer)?;
+        self.hasher.update(buffer.get(..read).unwrap_or_default());
         Ok(read)
     }
 }
 
 impl<W: Write> Write for Hashing<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = self.0.write(bytes)?;
-        self.1.update(bytes.get(..written).unwrap_or_default());
+        let written = self.inner.write(bytes)?;
+        self.hasher.update(bytes.get(..written).unwrap_or_default());
         Ok(written)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
+        self.inner.flush()
     }
 }
 
 /// Durably writes the output of `fill` to the file `to`, and reads it back. Returns its digest and size. After an error
 /// the partial file is removed, so that it does not use up space that the next attempt needs.
-fn write_whole(to: &Path, fill: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<(Digest, u64)> {
+fn write_and_verify(to: &Path, fill: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<(Digest, u64)> {
     let partial = PathBuf::from(format!("{}.partial", to.display()));
     let write = || {
         to.parent().map_or(Ok(()), |dir| durable::create_dir(dir, 0o700))?;
@@ -72,7 +75,7 @@ fn write_whole(to: &Path, fill: impl FnOnce(&mut dyn Write) -> io::Result<()>) -
 
 /// Copies an encrypted copy to another place.
 pub(crate) fn duplicate(from: &Path, to: &Path) -> io::Result<(Digest, u64)> {
-    write_whole(to, |file| io::copy(&mut BufReader::with_capacity(1 << 20, File::open(from)?), file).map(drop))
+    write_and_verify(to, |file| io::copy(&mut BufReader::with_capacity(1 << 20, File::open(from)?), file).map(drop))
 }
 
 /// The backup that becomes an encrypted copy.
@@ -103,7 +106,7 @@ pub(crate) fn write(
         header
     };
     let folder = Path::new(&plain.run);
-    write_whole(to, |file| {
+    write_and_verify(to, |file| {
         let (mut archive, mut digests) = (tar::Builder::new(encryptor.wrap_output(file)?), BTreeMap::new());
         archive.append_data(&mut header(tar::EntryType::Directory, 0o700, 0), folder, io::empty())?;
         for (name, size) in &plain.listing.files {

@@ -27,11 +27,11 @@ pub(super) async fn reach_kubelets(
     server_apis: &mut ServerApis,
     before: Option<&BTreeSet<String>>,
 ) -> Result<Vec<(String, Option<String>)>, String> {
-    let mut ways = Vec::new();
+    let mut connections = Vec::new();
     if node.lacks_api {
         // With only one server, the canary pod tests this connection.
-        let servers = Some(cluster.api_servers()).filter(|all| all.len() > 1);
-        for server in servers.unwrap_or_default() {
+        let servers = if cluster.api_servers().len() > 1 { cluster.api_servers() } else { &[] };
+        for server in servers {
             if !server_apis.contains_key(&server.name) {
                 let opened = open_api(&server.name, server.destination.as_ref()).await.ok();
                 server_apis.insert(server.name.clone(), opened);
@@ -42,28 +42,28 @@ pub(super) async fn reach_kubelets(
             if why.is_some() && api.kube_nodes().await.is_err() {
                 server_apis.remove(&server.name);
             } else {
-                ways.push((format!("the tunnel from {}", server.name), why));
+                connections.push((format!("the tunnel from {}", server.name), why));
             }
         }
     } else if cluster.before.cluster.as_ref().is_some_and(|cluster| cluster.nodes.len() > 1) {
         let api = cluster.api().await.map_err(|error| error.to_string())?;
         let nodes = api.kube_nodes().await.map_err(|error| error.to_string())?;
         let answers = api.reach_kubelets(nodes_to_ask(nodes, &node.name, before)).await.into_iter();
-        ways.extend(answers.map(|(node, why)| (way_to(&node), why)));
+        connections.extend(answers.map(|(node, why)| (connection_name(&node), why)));
     }
-    Ok(ways)
+    Ok(connections)
 }
 
-fn way_to(node: &str) -> String {
+fn connection_name(node: &str) -> String {
     format!("the kubelet of {node}")
 }
 
 /// After the start, readiness is ignored, because a node that the new version has cut off soon becomes unready.
-fn nodes_to_ask(nodes: Vec<KubeNode>, own: &str, before: Option<&BTreeSet<String>>) -> Vec<String> {
-    let is_wanted = |node: &KubeNode| before.map_or(node.ready, |before| before.contains(&way_to(&node.name)));
+fn nodes_to_ask(nodes: Vec<KubeNode>, this_node: &str, before: Option<&BTreeSet<String>>) -> Vec<String> {
+    let is_wanted = |node: &KubeNode| before.map_or(node.ready, |before| before.contains(&connection_name(&node.name)));
     nodes
         .into_iter()
-        .filter(|node| node.name != own && is_wanted(node))
+        .filter(|node| node.name != this_node && is_wanted(node))
         .map(|node| node.name)
         .take(MAX_KUBELETS)
         .collect()
@@ -82,6 +82,9 @@ mod tests {
         };
         let nodes = || Vec::from([("own", true), ("up", true), ("cut-off", false)].map(node));
         assert_eq!(nodes_to_ask(nodes(), "own", None), ["up"]);
-        assert_eq!(nodes_to_ask(nodes(), "own", Some(&[way_to("cut-off"), way_to("deleted")].into())), ["cut-off"]);
+        assert_eq!(
+            nodes_to_ask(nodes(), "own", Some(&[connection_name("cut-off"), connection_name("deleted")].into())),
+            ["cut-off"]
+        );
     }
 }

@@ -92,7 +92,7 @@ fn a_copy_that_fails_leaves_the_earlier_one_and_nothing_else() {
     let ((_, public), copy) = (new_key(dir.path()), dir.path().join("nas/copy.tar.age"));
     let earlier = write_copy(&copy, &public, 7, 0).unwrap();
     write_copy(&copy, &public, 8, 1).unwrap_err();
-    write_whole(&copy, |file| file.write_all(b"half").and(Err(io::ErrorKind::StorageFull.into()))).unwrap_err();
+    write_and_verify(&copy, |file| file.write_all(b"half").and(Err(io::ErrorKind::StorageFull.into()))).unwrap_err();
     assert_eq!(digest_of(&copy).unwrap(), earlier);
     assert_eq!(std::fs::read_dir(dir.path().join("nas")).unwrap().count(), 1);
 }
