@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::{Expectation, GateResult};
 
 /// How long the health check waits for K3s to update an add-on that is allowed to keep its version.
-const BEGINS_WITHIN: Duration = Duration::from_secs(60);
+const UPDATE_START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The cluster state that the health check has read.
 pub struct AddOnReading {
@@ -39,6 +39,7 @@ pub struct AddOnGate {
 struct Missing {
     /// `to` is the expected image.
     add_on: Replaced,
+    /// The image that it has instead.
     runs: ImageName,
 }
 
@@ -62,7 +63,7 @@ impl AddOnGate {
         };
         let unfinished: Vec<&Rollout> = (reading.rollouts.iter().filter(is_add_on))
             .filter(|rollout| !has_only_grown(rollout, before) && reading.blame.excuse(&rollout.workload).is_none())
-            .filter(|rollout| counts(&rollout.workload, before, &reading.workloads, &expected.unsettled))
+            .filter(|rollout| must_finish_rollout(&rollout.workload, before, &reading.workloads, &expected.unsettled))
             .collect();
         if !unfinished.is_empty() {
             let states = unfinished.iter().map(|rollout| {
@@ -81,23 +82,24 @@ impl AddOnGate {
             self.waits_since = None;
             return GateResult::Working { says };
         }
-        let is_late = now.saturating_sub(*self.waits_since.get_or_insert(now)) >= BEGINS_WITHIN;
+        let is_late = now.saturating_sub(*self.waits_since.get_or_insert(now)) >= UPDATE_START_TIMEOUT;
         let charts_may_fail = planned.is_some_and(|add_ons| add_ons.charts_may_fail);
         let may_stay = |name: &str| expected.lets_stay(name) || charts_may_fail && name == AddOn::TRAEFIK.name;
         judge_missing(&find_missing(reading, planned, expected.goes_back), may_stay, reading.is_last_server, is_late)
     }
 }
 
+/// The result for the add-ons that lack their expected image. `may_stay` says whether an add-on may keep its old version.
 /// `is_last` means that all servers have the expected version. `is_late` means that K3s has had enough time to start the update.
 fn judge_missing(missing: &[Missing], may_stay: impl Fn(&str) -> bool, is_last: bool, is_late: bool) -> GateResult {
     // Each server applies its manifests itself. The other add-ons are updated by a controller, which may run on any server.
-    let due = || missing.iter().filter(|it| is_last || it.add_on.workload == DNS_DEPLOYMENT);
+    let due_updates = || missing.iter().filter(|it| is_last || it.add_on.workload == DNS_DEPLOYMENT);
     // A finished job no longer runs anything, so its image does not matter.
-    let runs = |it: &&Missing| it.add_on.workload != CHART_JOBS;
+    let is_running = |it: &&Missing| it.add_on.workload != CHART_JOBS;
     // An image that is neither the old nor the expected one means that the add-on was replaced, though not as the release specifies.
-    let stays = |it: &&Missing| it.runs.tag() == tag_of(&it.add_on.from) && !may_stay(it.add_on.name());
+    let is_stuck_on_old_image = |it: &&Missing| it.runs.tag() == tag_of(&it.add_on.from) && !may_stay(it.add_on.name());
     // A server on the other version reapplies its own manifests whenever it starts, so the check can fail only on the last server.
-    if let Some(it) = due().filter(runs).find(stays).filter(|_| is_last) {
+    if is_last && let Some(it) = due_updates().filter(is_running).find(is_stuck_on_old_image) {
         let evidence = Evidence {
             add_on: Some(it.add_on.name().to_owned()),
             subjects: vec![it.add_on.workload.clone()],
@@ -106,10 +108,10 @@ fn judge_missing(missing: &[Missing], may_stay: impl Fn(&str) -> bool, is_last: 
         let says = format!("K3s did not update an add-on: {}", it.left_open(is_last).says);
         return GateResult::NotYet { says, evidence: json!(evidence) };
     }
-    if let Some(it) = due().next().filter(|_| !is_late) {
+    if !is_late && let Some(it) = due_updates().next() {
         return GateResult::Working { says: format!("waiting for K3s to update {}", it.add_on.workload) };
     }
-    let open: Vec<LeftOpen> = missing.iter().filter(runs).map(|it| it.left_open(is_last)).collect();
+    let open: Vec<LeftOpen> = missing.iter().filter(is_running).map(|it| it.left_open(is_last)).collect();
     GateResult::yes_except("all add-on rollouts have finished", &open)
 }
 
@@ -136,44 +138,55 @@ fn tag_of(image: &str) -> &str {
 
 /// Whether a DaemonSet's rollout is unfinished only because a node has joined. That node may never become ready.
 fn has_only_grown(rollout: &Rollout, before: &[Workload]) -> bool {
-    let was = before.iter().find(|it| it.kind == "DaemonSet" && full_name(it) == rollout.workload);
-    was.is_some_and(|was| {
-        was.desired > 0
-            && i64::from(rollout.wanted) > was.desired.into()
-            && i64::from(rollout.done) >= was.desired.into()
+    let earlier = before.iter().find(|it| it.kind == "DaemonSet" && full_name(it) == rollout.workload);
+    earlier.is_some_and(|earlier| {
+        earlier.desired > 0
+            && i64::from(rollout.wanted) > earlier.desired.into()
+            && i64::from(rollout.done) >= earlier.desired.into()
     })
 }
 
 /// Whether the rollout of this workload must finish. A workload is exempt if it lacked pods before the run, or if its rollout was
 /// already stuck before K3s was stopped and its images have not changed.
-fn counts(workload: &str, before: &[Workload], now: &[Workload], unsettled: &Unsettled) -> bool {
+fn must_finish_rollout(workload: &str, before: &[Workload], now: &[Workload], unsettled: &Unsettled) -> bool {
     let find = |all: &[Workload]| all.iter().find(|it| full_name(it) == workload).cloned();
-    let (was, is) = (find(before), find(now));
-    let has_new_images = was.as_ref().map(|it| &it.images) != is.as_ref().map(|it| &it.images);
-    was.is_none_or(|was| was.ready >= was.desired) && (has_new_images || !unsettled.rollouts.contains(workload))
+    let earlier = find(before);
+    let current = find(now);
+    let has_new_images = earlier.as_ref().map(|it| &it.images) != current.as_ref().map(|it| &it.images);
+    earlier.is_none_or(|earlier| earlier.ready >= earlier.desired)
+        && (has_new_images || !unsettled.rollouts.contains(workload))
 }
 
+/// The planned image changes that have not happened. In a rollback, each change is expected in reverse.
 fn find_missing(
     AddOnReading { workloads, charts, .. }: &AddOnReading,
     planned: Option<&AddOns>,
-    goes_back: bool,
+    is_rollback: bool,
 ) -> Vec<Missing> {
     let mut replaced: Vec<Replaced> = planned.iter().flat_map(|add_ons| add_ons.replaced.clone()).collect();
-    if goes_back {
+    if is_rollback {
         replaced.iter_mut().for_each(|it| std::mem::swap(&mut it.from, &mut it.to));
     }
     let of_workloads = workloads.iter().flat_map(|it| it.images.iter().map(|image| (full_name(it), image)));
     let of_jobs = charts.iter().filter_map(|chart| Some((CHART_JOBS.to_owned(), chart.job_image.as_ref()?)));
-    let running: Vec<(String, ImageName)> =
-        of_workloads.chain(of_jobs).filter_map(|(user, image)| Some((user, ImageName::parse(image)?))).collect();
+    let running: Vec<(String, ImageName)> = of_workloads
+        .chain(of_jobs)
+        .filter_map(|(workload, image)| Some((workload, ImageName::parse(image)?)))
+        .collect();
     let missing = |add_on: Replaced| {
         let wanted = ImageName::parse(&add_on.to)?;
         let images = || {
-            running.iter().filter(|(user, it)| *user == add_on.workload && it.short() == wanted.short()).map(|it| &it.1)
+            running
+                .iter()
+                .filter(|(workload, it)| *workload == add_on.workload && it.short() == wanted.short())
+                .map(|it| &it.1)
         };
         // A user's sidecar may have another version of the same image.
         let has_arrived = add_on.workload != CHART_JOBS && images().any(|it| it.tag() == wanted.tag());
-        let runs = images().find(|it| !has_arrived && it.tag() != wanted.tag())?.clone();
+        if has_arrived {
+            return None;
+        }
+        let runs = images().find(|it| it.tag() != wanted.tag())?.clone();
         Some(Missing { add_on, runs })
     };
     replaced.into_iter().filter_map(missing).collect()
@@ -196,11 +209,14 @@ mod tests {
         let name = "Deployment kube-system/front";
         let (calm, stuck) =
             (Unsettled::default(), Unsettled { rollouts: [name.to_owned()].into(), ..Unsettled::default() });
-        assert!(counts(name, &[front(1, "a:1")], &[front(1, "a:1")], &calm), "only its arguments changed");
-        assert!(counts(name, &[], &[front(0, "a:2")], &calm), "the release brought it");
-        assert!(!counts(name, &[front(1, "a:1")], &[front(1, "a:1")], &stuck));
-        assert!(counts(name, &[front(1, "a:1")], &[front(1, "a:2")], &stuck), "it began at the turn of another server");
-        assert!(!counts(name, &[front(0, "a:1")], &[front(0, "a:2")], &calm), "it was broken before");
+        assert!(must_finish_rollout(name, &[front(1, "a:1")], &[front(1, "a:1")], &calm), "only its arguments changed");
+        assert!(must_finish_rollout(name, &[], &[front(0, "a:2")], &calm), "the release brought it");
+        assert!(!must_finish_rollout(name, &[front(1, "a:1")], &[front(1, "a:1")], &stuck));
+        assert!(
+            must_finish_rollout(name, &[front(1, "a:1")], &[front(1, "a:2")], &stuck),
+            "it began at the turn of another server"
+        );
+        assert!(!must_finish_rollout(name, &[front(0, "a:1")], &[front(0, "a:2")], &calm), "it was broken before");
     }
 
     #[test]

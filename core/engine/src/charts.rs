@@ -38,7 +38,11 @@ impl ChartReading {
             (plans_add_ons || expected.is_earlier) && facts.nodes.iter().all(NodeFacts::has_helm_controller);
         // If the target release was already running before this run, it may have caused the earlier failures, so they are not exempt.
         let was_mixed = was_mixed && !expected.is_earlier;
-        before.retain(|job| !(of_k3s.contains(&job.name) && (was_mixed || job.failures == 0 && !job.given_up)));
+        // `before` lists the exempt jobs. A job of K3s' own charts is exempt only if it was already failing.
+        before.retain(|job| {
+            let was_failing = job.failures > 0 || job.given_up;
+            !of_k3s.contains(&job.name) || was_failing && !was_mixed
+        });
         let is_excused =
             |it: &ChartState| expected.unsettled.charts.contains(&it.name) && !(was_mixed && it.is_on_servers);
         charts.retain(|chart| knows_charts && !is_excused(chart));
@@ -62,6 +66,7 @@ impl ChartReading {
         has_dropped
     }
 
+    /// Ignores the jobs and failures of the charts that K3s packages, because they may fail until the last server is upgraded.
     pub fn leave_own_charts_to_last_server(&mut self) {
         self.is_all = false;
         self.jobs.retain(|job| !self.of_k3s.contains(&job.name));
@@ -100,22 +105,24 @@ impl<'a> ChartVerdict<'a> {
 
     /// The result of the health check. `may_stay` tells whether the run may continue if the given add-on is not updated.
     pub fn result(self, may_stay: impl Fn(&str) -> bool, last_lines: &BTreeMap<&str, String>) -> GateResult {
-        let (reading, mut open, mut waits) = (self.reading, Vec::new(), None);
+        let reading = self.reading;
+        let mut open_issues = Vec::new();
+        let mut pending_result = None;
         for (job, progress) in self.by_job {
             let (says, is_fault) = match progress {
                 Progress::Works(says) => {
-                    waits.get_or_insert(GateResult::Working { says });
+                    pending_result.get_or_insert(GateResult::Working { says });
                     continue;
                 }
                 Progress::Skipped(chart) => {
                     let says = format!("Helm has not applied the chart {}", chart.name);
-                    waits.get_or_insert(GateResult::Working { says });
+                    pending_result.get_or_insert(GateResult::Working { says });
                     continue;
                 }
                 Progress::Stuck(says) if !may_stay(add_on_of(job)) => {
                     let details = json!({ "now": reading.jobs });
                     let evidence = Evidence { subjects: vec![job.to_owned()], details, ..Evidence::default() };
-                    waits = Some(GateResult::NotYet { says, evidence: json!(evidence) });
+                    pending_result = Some(GateResult::NotYet { says, evidence: json!(evidence) });
                     continue;
                 }
                 Progress::Stuck(says) | Progress::Late(says) => (says, false),
@@ -146,14 +153,14 @@ impl<'a> ChartVerdict<'a> {
             }
             let what = if reading.is_of_k3s(job) { OpenKind::AddOn } else { OpenKind::Chart };
             let next = format!("check the job's log: k3s kubectl logs -n {}", job.replacen('/', " job/", 1));
-            open.push(LeftOpen { what, name: job.to_owned(), says, next });
+            open_issues.push(LeftOpen { what, name: job.to_owned(), says, next });
         }
         let says = match (reading.is_all, reading.has_excused) {
             (true, false) => "no chart installation is pending",
             (true, true) => "only charts that you have changed may be pending",
             (false, _) => "the charts packaged with K3s are checked after the last server",
         };
-        waits.unwrap_or_else(|| GateResult::yes_except(says, &open))
+        pending_result.unwrap_or_else(|| GateResult::yes_except(says, &open_issues))
     }
 }
 

@@ -50,10 +50,10 @@ impl ClosingTask {
     /// release.
     #[must_use]
     pub fn is_due(self, plan: &Plan, states: &NodeStates) -> bool {
-        let gives_up_nothing =
+        let is_committed_or_unchanged =
             matches!(cluster_end(states), Some(ClusterEnd::Whole(EndState::Committed | EndState::Unchanged)));
         match self {
-            Self::Withdraw => plan.goal() == Goal::Restore || !gives_up_nothing,
+            Self::Withdraw => plan.goal() == Goal::Restore || !is_committed_or_unchanged,
             Self::RollBackEtcd => has_etcd_ahead(plan, states),
         }
     }
@@ -61,11 +61,11 @@ impl ClosingTask {
     /// The tasks that have no outcome yet. Only a user retries a failed task, so those are included only if `with_failed` is set.
     #[must_use]
     pub fn unfinished(events: &[ClosingEvent], with_failed: bool) -> Vec<Self> {
-        let is_unfinished = |asked: &Self| {
+        let is_unfinished = |wanted_task: &Self| {
             let last = events.iter().rev().find_map(|event| match event {
-                ClosingEvent::Intent { task } => (task == asked).then_some(true),
-                ClosingEvent::Done { task } => (task == asked).then_some(false),
-                ClosingEvent::Failed { task, .. } => (task == asked).then_some(with_failed),
+                ClosingEvent::Intent { task } => (task == wanted_task).then_some(true),
+                ClosingEvent::Done { task } => (task == wanted_task).then_some(false),
+                ClosingEvent::Failed { task, .. } => (task == wanted_task).then_some(with_failed),
             });
             last == Some(true)
         };

@@ -3,6 +3,9 @@
 //! This module defines the order in which a coordinator journals, acts, probes and rolls back, and how it adopts the steps that its
 //! node took on its own. [`RunState::next`] decides which step comes next. There are two hosts, which therefore follow the same
 //! protocol: the runner, which acts on real nodes, and the simulation.
+//!
+//! The *coordinator* is the Belay process that executes the run, and a *turn* is the decision to roll back. `mutated(..)` is false
+//! except in test builds that inject bugs.
 
 mod act;
 mod adoption;
@@ -36,20 +39,26 @@ pub struct Driver {
 enum Phase {
     #[default]
     Nothing,
+    /// The host is told that this command starts.
     Begin(Command),
+    /// The intent to take the step is being journalled. The number is the attempt.
     Intend(Step, u32),
     Take(Step, u32),
     /// Used only by test builds that inject the bug of taking a step before its intent is journalled.
     IntendLate(Event, Option<Fault>),
+    /// A step's outcome is being journalled. The fault is set if the connection was lost, so that a reconnection follows.
     Record(Option<Fault>),
     FindOut(Step),
     Confirm(Step, String),
+    /// A rollback starts in this order: notify the node (again, after a reconnection), measure, and journal the measurement. The
+    /// decision itself is journalled last.
     TellTurn(Reached, TurnCause),
     TellTurnAgain(Reached, TurnCause),
     MeasureTurn(Reached, TurnCause),
     RecordTurn(Reached, TurnCause),
     CleanUp(EndState, String),
     End(Ending),
+    /// The remaining phases belong to a resume, which adopts the steps that the node took on its own.
     AskNode,
     AskNodeAgain,
     FindUndo(Step),
@@ -62,8 +71,8 @@ struct Ending {
     state: EndState,
     why: String,
     notes: VecDeque<String>,
-    stood_down: bool,
-    measured: bool,
+    has_notified_node: bool,
+    has_measured: bool,
 }
 
 impl Driver {
@@ -97,7 +106,9 @@ impl Driver {
             (Phase::Take(step, attempt), Answer::Taken { result, took }) => {
                 self.record_outcome(step.id, attempt, result, took)
             }
-            (Phase::IntendLate(outcome, lost), _) => self.enter(Phase::Record(lost), Act::Journal(outcome)),
+            (Phase::IntendLate(outcome, connection_fault), _) => {
+                self.enter(Phase::Record(connection_fault), Act::Journal(outcome))
+            }
             (Phase::Record(Some(fault)), _) => self.reopen(fault),
             (Phase::FindOut(step), Answer::Found(Ok((ProbeState::Done, _, says)))) => {
                 self.enter(Phase::Confirm(step.clone(), says), Act::Confirm(step))
@@ -119,15 +130,17 @@ impl Driver {
                 };
                 self.record_finding(plan, state, now, step, found)
             }
-            (Phase::TellTurn(reached, cause), Answer::Told(result)) => self.after_telling_turn(reached, cause, result),
-            (Phase::TellTurnAgain(reached, cause), _) => self.tell_turn(plan, reached, cause),
+            (Phase::TellTurn(reached, cause), Answer::Told(result)) => {
+                self.after_notifying_node(reached, cause, result)
+            }
+            (Phase::TellTurnAgain(reached, cause), _) => self.notify_node_of_rollback(plan, reached, cause),
             (Phase::MeasureTurn(reached, cause), Answer::Measured(event)) => {
                 self.enter(Phase::RecordTurn(reached, cause), Act::Journal(event))
             }
             (Phase::MeasureTurn(reached, cause), _) => self.enter(Phase::MeasureTurn(reached, cause), Act::Measure),
             (Phase::RecordTurn(reached, cause), _) => Act::Journal(Event::Turn { reached, cause }),
             (Phase::CleanUp(state, why), Answer::Notes(notes)) => self.continue_ending(
-                Ending { state, why, notes: notes.into(), stood_down: false, measured: false },
+                Ending { state, why, notes: notes.into(), has_notified_node: false, has_measured: false },
                 Answer::Done,
             ),
             (Phase::End(ending), answer) => self.continue_ending(ending, answer),
@@ -153,13 +166,13 @@ impl Driver {
             return self.continue_adoption(plan, state, now);
         }
         if let Some(halt) = now.halt {
-            if let Some(turn) = self.turn_on_request(plan, state, halt) {
+            if let Some(turn) = self.roll_back_on_request(plan, state, halt) {
                 return turn;
             }
             if !std::mem::replace(&mut self.halt_noted, true) && state.end().is_none() {
-                let is_cause_of_turn =
+                let is_cause_of_rollback =
                     state.turn().is_some_and(|(_, cause)| cause.step.is_none() && cause.code == halt.code());
-                if !is_cause_of_turn {
+                if !is_cause_of_rollback {
                     let says =
                         format!("{halt}: Belay first finishes the work in progress, to leave the node in a safe state");
                     return Act::Journal(Event::Note { says });
@@ -171,7 +184,7 @@ impl Driver {
             if !state.may_be_down(plan) {
                 return Act::LeaveWithoutJournal;
             }
-            if let Some(turn) = self.turn_on_request(plan, state, &Halt::JournalFailed) {
+            if let Some(turn) = self.roll_back_on_request(plan, state, &Halt::JournalFailed) {
                 return turn;
             }
         }
@@ -186,7 +199,7 @@ impl Driver {
     }
 
     /// Starts a rollback, if one is still possible.
-    fn turn_on_request(&mut self, plan: &NodePlan, state: &RunState, halt: &Halt) -> Option<Act> {
+    fn roll_back_on_request(&mut self, plan: &NodePlan, state: &RunState, halt: &Halt) -> Option<Act> {
         match state.ask_back(plan, halt) {
             Some(Command::Turn { reached, cause }) => {
                 let cause = TurnCause { asked: state.asked(), ..cause };
@@ -208,7 +221,7 @@ impl Driver {
                 self.enter(Phase::Intend(step, attempt), Act::Journal(intent))
             }
             Command::Probe { step } => self.enter(Phase::FindOut(step.clone()), Act::FindOut(step)),
-            Command::Turn { reached, cause } => self.begin_turn(plan, reached, cause),
+            Command::Turn { reached, cause } => self.begin_rollback(plan, reached, cause),
             Command::Leave { why } => Act::Leave { why },
             Command::End { state, why } => self.enter(Phase::CleanUp(state, why), Act::CleanUp),
             Command::Finished { state } => Act::Finished { state },
@@ -221,15 +234,16 @@ impl Driver {
             Ok(proof) => (true, proof, None),
             Err(fault) => (false, Value::Null, Some(fault)),
         };
-        let lost = fault.clone().filter(|fault| fault.kind.leaves_outcome_unknown());
-        if lost.is_none() {
+        let connection_fault = fault.clone().filter(|fault| fault.kind.leaves_outcome_unknown());
+        if connection_fault.is_none() {
             self.lost_connections = 0;
         }
         let outcome = Event::Outcome { step: step.clone(), ok, proof, fault, took };
         if mutated(Mutant::EffectBeforeIntent) {
-            return self.enter(Phase::IntendLate(outcome, lost), Act::Journal(Event::Intent { step, attempt }));
+            return self
+                .enter(Phase::IntendLate(outcome, connection_fault), Act::Journal(Event::Intent { step, attempt }));
         }
-        self.enter(Phase::Record(lost), Act::Journal(outcome))
+        self.enter(Phase::Record(connection_fault), Act::Journal(outcome))
     }
 
     /// Connects to the node again.
@@ -271,24 +285,24 @@ impl Driver {
 
     /// Starts the rollback. The node is told before the journal records it, because a node that loses power now must know on its own
     /// that it has to roll back.
-    fn begin_turn(&mut self, plan: &NodePlan, reached: Reached, cause: TurnCause) -> Act {
+    fn begin_rollback(&mut self, plan: &NodePlan, reached: Reached, cause: TurnCause) -> Act {
         self.lost_connections = 0;
         // The other servers of a restore rely on the journal, so no node may know of a rollback that is not journalled.
         if reached == Reached::Prepared || plan.is_restored_together() || mutated(Mutant::TurnNotTold) {
             return self.enter(Phase::MeasureTurn(reached, cause), Act::Measure);
         }
-        self.tell_turn(plan, reached, cause)
+        self.notify_node_of_rollback(plan, reached, cause)
     }
 
     /// Tells the node that the run is rolling back.
-    fn tell_turn(&mut self, plan: &NodePlan, reached: Reached, cause: TurnCause) -> Act {
+    fn notify_node_of_rollback(&mut self, plan: &NodePlan, reached: Reached, cause: TurnCause) -> Act {
         let class = plan.class_from(reached);
         let why = cause.why.clone();
         self.enter(Phase::TellTurn(reached, cause), Act::TellTurn { class, why })
     }
 
     /// Handles the result of telling the node about the rollback.
-    fn after_telling_turn(&mut self, reached: Reached, cause: TurnCause, result: Result<(), Fault>) -> Act {
+    fn after_notifying_node(&mut self, reached: Reached, cause: TurnCause, result: Result<(), Fault>) -> Act {
         match result {
             Ok(()) => self.enter(Phase::MeasureTurn(reached, cause), Act::Measure),
             Err(fault) if fault.kind == FaultKind::Fenced => Act::Journal(Event::Superseded { says: fault.message }),
@@ -312,7 +326,7 @@ impl Driver {
         if let Some(says) = ending.notes.pop_front() {
             return self.enter(Phase::End(ending), Act::Journal(Event::Note { says }));
         }
-        if ending.state == EndState::NeedsHuman && !std::mem::replace(&mut ending.stood_down, true) {
+        if ending.state == EndState::NeedsHuman && !std::mem::replace(&mut ending.has_notified_node, true) {
             // Otherwise a reboot weeks later would continue the rollback automatically.
             let why = ending.why.clone();
             return self.enter(Phase::End(ending), Act::StandDown { why });
@@ -320,7 +334,7 @@ impl Driver {
         if let Answer::Measured(event) = answer {
             return self.enter(Phase::End(ending), Act::Journal(event));
         }
-        if !std::mem::replace(&mut ending.measured, true) {
+        if !std::mem::replace(&mut ending.has_measured, true) {
             return self.enter(Phase::End(ending), Act::Measure);
         }
         Act::Journal(Event::End { state: ending.state, why: ending.why })

@@ -10,7 +10,8 @@ use crate::{EndState, Fault, GateAnswer, NodeProbe, Outage, TurnCause, Unknown};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Record {
     pub run: String,
-    /// Every resume raises the generation, and nodes refuse requests with an older one.
+    /// Identifies the Belay process that wrote the record. Every resume raises the generation, and nodes refuse requests
+    /// with an older one.
     #[serde(rename = "gen")]
     pub generation: u64,
     /// When the record was written, by the wall clock. Only shown to users.

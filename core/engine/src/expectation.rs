@@ -42,6 +42,7 @@ pub struct Expectation {
     pub is_earlier: bool,
     /// The workloads from before the stop.
     pub workloads: Vec<Workload>,
+    /// What was already broken or unfinished before the stop.
     pub unsettled: Unsettled,
     /// The CRDs and Helm releases before the first stop of the run.
     pub owners: Option<Owners>,
@@ -97,7 +98,8 @@ impl Proofs {
     /// # Errors
     /// If a result cannot be read, or lacks the baseline for one of the plan's health checks.
     pub fn read(plan: &NodePlan, state: &RunState, all: &[(&str, &RunState)]) -> Result<Self, UnreadableProof> {
-        let (node, mut proofs) = (plan.node(), Self::default());
+        let node = plan.node();
+        let mut proofs = Self::default();
         if let Some(baseline) = state.proof::<Baseline>(node)? {
             proofs = Self::of_baseline(plan, baseline).map_err(|why| unreadable_baseline(node, why))?;
         }
@@ -106,17 +108,19 @@ impl Proofs {
         if plan.goal != Goal::Reboot {
             proofs.started = state.proof_at::<Start>(&id_of_start(plan, state))?;
         }
-        for moved in [state.proof::<Drain>(node)?, state.proof::<SparePods>(node)?].into_iter().flatten() {
-            proofs.sites.retain(|known| !moved.silent.iter().flatten().any(|url| *url == known.site.url));
-            proofs.reached.retain(|name| !moved.unreached.iter().flatten().any(|it| it == name));
+        // Routes and addresses that stopped responding when Belay moved pods do not count against the release.
+        for move_result in [state.proof::<Drain>(node)?, state.proof::<SparePods>(node)?].into_iter().flatten() {
+            proofs.sites.retain(|known| !move_result.silent.iter().flatten().any(|url| *url == known.site.url));
+            proofs.reached.retain(|name| !move_result.unreached.iter().flatten().any(|it| it == name));
         }
-        let (mut unsettled, mut services) = (Vec::new(), None);
+        let mut unsettled = Vec::new();
+        let mut services = None;
         // An unreadable result of another node must not prevent this node from verifying its rollback.
-        let counts = |(other, of_other): &&(&str, &RunState)| {
+        let is_usable = |(other, other_state): &&(&str, &RunState)| {
             state.turn().is_none()
-                || of_other.proof::<Baseline>(other).is_ok() && of_other.proof::<RestartOperators>(other).is_ok()
+                || other_state.proof::<Baseline>(other).is_ok() && other_state.proof::<RestartOperators>(other).is_ok()
         };
-        for (node, state) in all.iter().filter(counts) {
+        for (node, state) in all.iter().filter(is_usable) {
             let Some(baseline) = state.proof::<Baseline>(node)? else { continue };
             let reading =
                 baseline.evidence(GateName::Posture, |it| it.reading).map_err(|why| unreadable_baseline(node, why))?;
@@ -132,7 +136,7 @@ impl Proofs {
         proofs.participants = all.iter().map(|(node, _)| (*node).to_owned()).collect();
         // Whatever the release broke or exposed on an earlier server must not become part of this server's baseline.
         proofs.unsettled = Unsettled::of_all(unsettled.into_iter());
-        proofs.posture.services = services.filter(|_| plan.has_api());
+        proofs.posture.services = if plan.has_api() { services } else { None };
         // A leader exits while the API is down. If it cannot start on either version, no rollback brings it back.
         for broken in proofs.restarts.iter().filter(|it| matches!(it.outcome, RestartOutcome::Failed(_))) {
             proofs.workloads.retain(|it| full_name(it) != broken.workload);
@@ -157,8 +161,9 @@ impl Proofs {
     }
 
     fn of_baseline(plan: &NodePlan, baseline: BaselineProof) -> Result<Self, String> {
-        let mut asked = plan.steps().filter(|step| step.kind == StepKind::Baseline).flat_map(|step| &step.gates);
-        if let Some(gate) = asked.find(|gate| baseline.answers.iter().all(|answer| answer.name != **gate)) {
+        let mut planned_checks =
+            plan.steps().filter(|step| step.kind == StepKind::Baseline).flat_map(|step| &step.gates);
+        if let Some(gate) = planned_checks.find(|gate| baseline.answers.iter().all(|answer| answer.name != **gate)) {
             return Err(format!("it lacks the result of health check {gate}"));
         }
         if baseline.workloads.is_none() && !plan.goal.is_on_clone() {
@@ -185,21 +190,22 @@ impl Expectation {
         before: &Facts,
         (boot_of_coordinator, boot_of_node): (&str, &str),
     ) -> Self {
-        let (goes_back, after_stop) = (state.turn().is_some(), kind != StepKind::Baseline);
-        let is_new = after_stop && !goes_back;
+        let goes_back = state.turn().is_some();
+        let after_stop = kind != StepKind::Baseline;
+        let expects_new_version = after_stop && !goes_back;
         let start = id_of_start(plan, state);
-        let intent = first_intent(records, &start).filter(|_| after_stop);
+        let intent = if after_stop { first_intent(records, &start) } else { None };
         let rebooted = proofs.started.as_ref().map_or(proofs.has_rebooted, |it| it.boot_id != boot_of_node);
         let old_hash = before.nodes.iter().find_map(|node| node.process.as_ref()?.data_hash.clone());
         Self {
-            version: if is_new { plan.to.clone() } else { plan.from.clone() },
+            version: if expects_new_version { plan.to.clone() } else { plan.from.clone() },
             start_begun: intent.map(|record| record.at),
             start_begun_since_boot: intent.filter(|it| it.boot == boot_of_coordinator).map(|it| Span::millis(it.up)),
-            ready: done_at(records, &start).filter(|_| after_stop),
+            ready: if after_stop { done_at(records, &start) } else { None },
             rebooted: after_stop && rebooted,
-            invocation: proofs.started.filter(|_| after_stop && !rebooted).map(|it| it.invocation),
-            executable: proofs.staged.as_ref().filter(|_| is_new).map(|it| it.inner),
-            data_hash: if is_new { proofs.staged.map(|it| it.data_hash) } else { old_hash },
+            invocation: if after_stop && !rebooted { proofs.started.map(|it| it.invocation) } else { None },
+            executable: if expects_new_version { proofs.staged.as_ref().map(|it| it.inner) } else { None },
+            data_hash: if expects_new_version { proofs.staged.map(|it| it.data_hash) } else { old_hash },
             goes_back,
             is_earlier: goes_back || plan.goal == Goal::Restore,
             workloads: proofs.workloads,
@@ -216,7 +222,7 @@ impl Expectation {
             posture: after_stop.then_some(proofs.posture),
             accepted: Self::accepted_rules(plan, records),
             health: after_stop.then_some(proofs.health),
-            volume_class: plan.volume_class.clone().filter(|_| !after_stop || proofs.was_provisioned),
+            volume_class: if after_stop && !proofs.was_provisioned { None } else { plan.volume_class.clone() },
             restarts: proofs.restarts,
         }
     }
@@ -242,7 +248,7 @@ fn unreadable_baseline(node: &str, why: String) -> UnreadableProof {
 
 /// The ID of the step that starts K3s. A rollback has its own such step.
 fn id_of_start(plan: &NodePlan, state: &RunState) -> String {
-    let way = state.turn().map_or_else(|| plan.steps().cloned().collect(), |(reached, _)| plan.inverse(*reached));
-    let start = way.into_iter().find(|step| matches!(step.kind, StepKind::Start | StepKind::Reboot));
+    let steps = state.turn().map_or_else(|| plan.steps().cloned().collect(), |(reached, _)| plan.inverse(*reached));
+    let start = steps.into_iter().find(|step| matches!(step.kind, StepKind::Start | StepKind::Reboot));
     start.map_or_else(|| format!("{}.{}", plan.node(), StepKind::Start), |start| start.id)
 }

@@ -3,22 +3,14 @@ use serde_json::Value;
 
 /// The result of evaluating a health check once.
 pub enum GateResult {
-    Yes {
-        says: String,
-        evidence: Value,
-    },
-    No {
-        says: String,
-        evidence: Value,
-    },
-    NotYet {
-        says: String,
-        evidence: Value,
-    },
+    /// The check passes.
+    Yes { says: String, evidence: Value },
+    /// The check fails, and waiting would not help.
+    No { says: String, evidence: Value },
+    /// The check does not pass now, but may on a later attempt.
+    NotYet { says: String, evidence: Value },
     /// Something is still in progress, which is no reason to roll back.
-    Working {
-        says: String,
-    },
+    Working { says: String },
 }
 
 impl GateResult {

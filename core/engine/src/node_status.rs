@@ -37,12 +37,14 @@ impl NodeStatus {
     #[must_use]
     pub fn from_facts(node: &NodeFacts, facts: &Facts) -> Self {
         let is_server = node.role != NodeRole::Agent;
-        let runs = node.unit.as_ref().is_some_and(|unit| matches!(unit.active_state.as_str(), "active" | "activating"));
-        let in_api =
+        let is_running =
+            node.unit.as_ref().is_some_and(|unit| matches!(unit.active_state.as_str(), "active" | "activating"));
+        // `None` if the API did not respond.
+        let is_ready_in_api =
             facts.cluster.as_ref().map(|cluster| cluster.nodes.iter().all(|it| it.name != node.name || it.ready));
         let database = node.datastore.as_ref().and_then(|it| it.external.as_ref());
-        let state = match in_api {
-            _ if !runs && (node.helper.open_run.is_some() || node.helper.half_exchanged) => NodeState::HeldDown,
+        let state = match is_ready_in_api {
+            _ if !is_running && (node.helper.open_run.is_some() || node.helper.half_exchanged) => NodeState::HeldDown,
             None if database.is_some_and(|it| it.version.is_none() && it.problem.is_some()) => NodeState::DatabaseAway,
             None if database.is_some() && datastore_damage(node).is_some() => NodeState::DatabaseDamaged,
             // One read of a busy datastore may fail while its API serves.
@@ -50,7 +52,7 @@ impl NodeStatus {
             Some(_) if node.datastore.as_ref().and_then(|it| it.integrity.as_ref()).is_some_and(|it| it != "ok") => {
                 NodeState::DatastoreDamaged
             }
-            _ if !runs => NodeState::Stopped,
+            _ if !is_running => NodeState::Stopped,
             Some(true) => NodeState::Ready,
             Some(false) => NodeState::NotReady,
             None if is_server => NodeState::NoApi,
@@ -71,7 +73,7 @@ impl NodeStatus {
         Self {
             name: node.name.clone(),
             is_server: node.roles.iter().any(|role| matches!(role.as_str(), "control-plane" | "etcd")),
-            version: node.kubelet.parse().ok().filter(|_| is_current),
+            version: if is_current { node.kubelet.parse().ok() } else { None },
             state: if is_current { state } else { NodeState::Unknown },
         }
     }

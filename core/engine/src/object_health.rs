@@ -65,8 +65,10 @@ impl ObjectHealthGate {
         self.began = None;
     }
 
+    /// Replaces `failures` with those in this reading. A failure that continues keeps its start time.
     fn observe(&mut self, before: &HealthBaseline, reading: &HealthReading, now: Duration) {
-        let (earlier, removed_apis) = (std::mem::take(&mut self.failures), before.removed_apis(reading));
+        let earlier = std::mem::take(&mut self.failures);
+        let removed_apis = before.removed_apis(reading);
         let failure = |name: &String, says, blames_upgrade| {
             (name.clone(), Failure { since: earlier.get(name).map_or(now, |it| it.since), says, blames_upgrade })
         };
@@ -80,10 +82,12 @@ impl ObjectHealthGate {
             match state.map(|state| (state, &state.health)) {
                 Some((state, Health::Unhealthy(why))) => {
                     let says = format!("{name} is no longer healthy: {}", shorten(why));
-                    let counts = before.blames_upgrade(name, state, &removed_apis) && self.blame.excuse(name).is_none();
-                    self.failures.extend([failure(name, says, counts)]);
+                    let blames_upgrade =
+                        before.blames_upgrade(name, state, &removed_apis) && self.blame.excuse(name).is_none();
+                    self.failures.extend([failure(name, says, blames_upgrade)]);
                 }
                 Some((_, Health::Healthy)) => {}
+                // The object was deleted.
                 None if !is_unknown => {}
                 // Flux reports neither success nor failure while it tries again.
                 Some((_, Health::Undecided)) | None => {
@@ -100,7 +104,7 @@ fn unread(kind: &str, why: &str) -> String {
 
 fn left_open(name: &str, says: String) -> LeftOpen {
     let resource = HealthKind::of(name).map(|kind| format!("{}.{}", kind.resource, kind.group)).unwrap_or_default();
-    let command = match name.split_once(' ').map(|(_, place)| place.split_once('/').ok_or(place)) {
+    let command = match name.split_once(' ').map(|(_, path)| path.split_once('/').ok_or(path)) {
         Some(Ok((namespace, name))) => format!("-n {namespace} describe {resource} {name}"),
         Some(Err(name)) => format!("describe {resource} {name}"),
         None => format!("get {resource} -A"),

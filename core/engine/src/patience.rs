@@ -72,11 +72,11 @@ const fn whole_seconds(span: Span) -> Span {
 }
 
 impl Patience {
-    /// Starts waiting at `now`. `still` is the longest time allowed without progress.
+    /// Starts waiting at `now`. `longest_pause` is the longest time allowed without progress.
     #[must_use]
-    pub const fn new(still: Span, now: Span) -> Self {
+    pub const fn new(longest_pause: Span, now: Span) -> Self {
         Self {
-            longest_pause: still,
+            longest_pause,
             last_progress: now,
             highest: BTreeMap::new(),
             pulls: BTreeMap::new(),
@@ -88,10 +88,10 @@ impl Patience {
     }
 
     /// Reports the current number for a kind of progress.
-    pub fn report_progress(&mut self, now: Span, what: &str, much: u64) {
+    pub fn report_progress(&mut self, now: Span, what: &str, amount: u64) {
         let highest = self.highest.entry(what.to_owned()).or_insert(0);
-        if much > *highest {
-            *highest = much;
+        if amount > *highest {
+            *highest = amount;
             self.last_progress = now;
         }
     }
@@ -102,7 +102,7 @@ impl Patience {
         self.pulls.iter_mut().filter(|(image, _)| !images.contains(*image)).for_each(|(_, since)| *since = None);
         for image in images {
             let since = *self.pulls.entry(image.clone()).or_insert(Some(now));
-            if since.is_some_and(|since| passed(since, now) < LONGEST_PULL) {
+            if since.is_some_and(|since| elapsed(since, now) < LONGEST_PULL) {
                 self.last_progress = now;
             }
         }
@@ -111,10 +111,10 @@ impl Patience {
     /// Reports the CPU time of containerd, which loads all containers before it responds. That counts as progress only while K3s waits
     /// for containerd, and only up to a limit.
     pub fn report_runtime_work(&mut self, now: Span, used: Span) {
-        let waits = |it: &Complaint| {
-            passed(it.last, now) <= COMPLAINT_ENDS_AFTER && WAITING_FOR_PART.iter().any(|text| it.says.contains(text))
+        let is_waiting_for_runtime = |it: &Complaint| {
+            elapsed(it.last, now) <= COMPLAINT_ENDS_AFTER && WAITING_FOR_PART.iter().any(|text| it.says.contains(text))
         };
-        if self.complaints.values().any(waits) {
+        if self.complaints.values().any(is_waiting_for_runtime) {
             self.report_progress(now, "containerd", used.min(LONGEST_LOAD).as_seconds());
         }
     }
@@ -126,15 +126,15 @@ impl Patience {
 
     /// Reports the last lines of a log. Lines that were already in the previous call do not count again.
     pub fn report_log(&mut self, now: Span, lines: &[String]) {
-        let first = self.lines.is_empty();
+        let is_first_call = self.lines.is_empty();
         for line in lines.iter().filter(|line| !self.lines.contains(*line)).cloned().collect::<Vec<_>>() {
             let kind = kind_of_line(&line);
             let blocks_all = WAITING_FOR_PART.iter().any(|text| line.contains(text));
             // The lines of the first call may come from an earlier K3s process.
-            if !first && (blocks_all || is_error(&line)) {
+            if !is_first_call && (blocks_all || is_error(&line)) {
                 self.complain(now, &kind, &line, blocks_all);
             }
-            if self.kinds.len() < MAX_KINDS && self.kinds.insert(kind) && !first {
+            if self.kinds.len() < MAX_KINDS && self.kinds.insert(kind) && !is_first_call {
                 self.last_news = now;
             }
         }
@@ -148,7 +148,7 @@ impl Patience {
             says: String::new(),
             blocks_all,
         });
-        if passed(complaint.last, now) > COMPLAINT_ENDS_AFTER {
+        if elapsed(complaint.last, now) > COMPLAINT_ENDS_AFTER {
             complaint.since = now;
         }
         complaint.last = now;
@@ -158,7 +158,7 @@ impl Patience {
     /// How long there has been no progress.
     #[must_use]
     pub const fn time_without_progress(&self, now: Span) -> Span {
-        passed(self.last_progress, now)
+        elapsed(self.last_progress, now)
     }
 
     /// Returns a reason to stop waiting if there has been no progress for too long.
@@ -172,20 +172,20 @@ impl Patience {
     /// even a healthy cluster repeats some errors.
     #[must_use]
     pub fn lasting_complaint(&self, now: Span) -> Option<StallReason> {
-        let current = self.complaints.values().filter(|complaint| passed(complaint.last, now) <= COMPLAINT_ENDS_AFTER);
+        let current = self.complaints.values().filter(|complaint| elapsed(complaint.last, now) <= COMPLAINT_ENDS_AFTER);
         let lasting = current.filter_map(|complaint| {
             let begun = complaint.since.max(self.last_progress);
             let begun = if complaint.blocks_all { begun } else { begun.max(self.last_news) };
-            let since = passed(begun, now);
+            let since = elapsed(begun, now);
             (since >= LONGEST_COMPLAINT).then(|| StallReason::Repeats { says: complaint.says.clone(), since })
         });
-        lasting.max_by_key(|hope| match hope {
+        lasting.max_by_key(|reason| match reason {
             StallReason::Repeats { since, .. } | StallReason::Still { since } => *since,
         })
     }
 }
 
-const fn passed(since: Span, now: Span) -> Span {
+const fn elapsed(since: Span, now: Span) -> Span {
     Span::millis(now.as_millis().saturating_sub(since.as_millis()))
 }
 

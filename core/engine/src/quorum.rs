@@ -13,19 +13,21 @@ pub type Peer = (String, Result<EtcdFacts, String>);
 ///
 /// # Errors
 /// Describes what is missing. The problem may be temporary.
-pub fn keeps_quorum(own: &EtcdFacts, peers: &[Peer]) -> Result<String, String> {
-    let voters = own.members.iter().filter(|member| !member.learner).count();
-    if let Some(learner) = own.members.iter().find(|member| member.learner) {
+pub fn keeps_quorum(this_member: &EtcdFacts, peers: &[Peer]) -> Result<String, String> {
+    let voters = this_member.members.iter().filter(|member| !member.learner).count();
+    if let Some(learner) = this_member.members.iter().find(|member| member.learner) {
         let name = if learner.name.is_empty() { "a server that has not started yet" } else { &learner.name };
         return Err(format!("{name} is joining etcd and is not a voting member yet"));
     }
     if voters == 1 {
         return Ok("this is the only etcd member, so the API is unavailable while it is down".to_owned());
     }
-    let applied = peers.iter().filter_map(|(_, etcd)| etcd.as_ref().ok()?.applied).chain(own.applied).max();
+    let applied = peers.iter().filter_map(|(_, etcd)| etcd.as_ref().ok()?.applied).chain(this_member.applied).max();
     let problems: Vec<String> = peers
         .iter()
-        .filter_map(|(name, etcd)| problem(own, etcd.as_ref(), applied).map(|why| format!("{name} {why}")))
+        .filter_map(|(name, etcd)| {
+            why_unhealthy(this_member, etcd.as_ref(), applied).map(|why| format!("{name} {why}"))
+        })
         .collect();
     let well = peers.len() - problems.len() + usize::from(mutated(Mutant::CountOwnVote));
     let needed = if voters == 2 { 1 } else { voters / 2 + 1 };
@@ -62,14 +64,14 @@ pub fn keeps_api(others: &[(String, Option<String>)]) -> Result<String, String> 
 }
 
 /// Why a server does not count toward quorum, as a clause that follows its name.
-fn problem(own: &EtcdFacts, etcd: Result<&EtcdFacts, &String>, applied: Option<u64>) -> Option<String> {
+fn why_unhealthy(this_member: &EtcdFacts, etcd: Result<&EtcdFacts, &String>, applied: Option<u64>) -> Option<String> {
     let etcd = match etcd {
         Ok(etcd) => etcd,
         Err(why) => return Some(format!("is not responding: {why}")),
     };
-    let behind = applied.zip(etcd.applied).map_or(0, |(newest, own)| newest.saturating_sub(own));
+    let behind = applied.zip(etcd.applied).map_or(0, |(newest, of_peer)| newest.saturating_sub(of_peer));
     match () {
-        () if etcd.cluster != own.cluster => Some("is in a different etcd cluster".to_owned()),
+        () if etcd.cluster != this_member.cluster => Some("is in a different etcd cluster".to_owned()),
         () if etcd.learns == Some(true) => Some("is not a voting member yet".to_owned()),
         () if !etcd.alarms.is_empty() => Some(format!("has the etcd alarm {}", etcd.alarms.join(", "))),
         () if etcd.healthy != Some(true) || etcd.leader == Some(false) => Some("is not healthy".to_owned()),

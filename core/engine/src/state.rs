@@ -3,6 +3,9 @@
 //! This module defines which record may follow which, the state of every step, the limits for attempts, and the decision whether to
 //! continue, roll back or end. The files in `state/` contain the parts of that decision. `driver.rs` carries out the commands, and the
 //! steps of a rollback come from the plan.
+//!
+//! A *turn* is the decision to roll back. The *coordinator* is the Belay process that executes the run. `mutated(..)` is false except
+//! in test builds, which inject bugs to verify that the tests find them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,6 +38,7 @@ pub struct RunState {
     begun: BTreeSet<String>,
     /// The health check that did not pass in the last attempt of each step.
     failed_gates: BTreeMap<String, GateName>,
+    /// The decision to roll back: how far the run had come, and why.
     turn: Option<(Reached, TurnCause)>,
     /// The code of the first rollback. A second one replaces `turn`.
     first_code: Option<ErrorCode>,
@@ -42,9 +46,10 @@ pub struct RunState {
     opened: bool,
     resumes: u32,
     /// Whether the run ended after this node had left the preparation phase, and was then resumed manually.
-    has_left_turn: bool,
+    was_preparation_undone: bool,
     /// Whether a user resumed the run to roll it back.
     back_requested: bool,
+    /// The generation of the last record. Every resume raises it.
     generation: u64,
     /// The highest revision of the datastore that any probe or health check of this run has seen.
     seen: u64,
@@ -112,7 +117,7 @@ impl RunState {
             return Ok(());
         }
         if self.end == Some(EndState::NeedsHuman) && matches!(record.event, Event::Resumed { .. }) {
-            self.reset_after_human(plan);
+            self.reset_after_intervention(plan);
         }
         if self.end.is_some() {
             return Err("the run has ended");
@@ -175,8 +180,8 @@ impl RunState {
                 if mutated(Mutant::TurnTwice) && !ok && self.turn.is_some() {
                     self.turn = None;
                 }
-                let stale = |fault: &&Fault| fault.kind == FaultKind::Stale && !mutated(Mutant::IgnoreStale);
-                if let Some(fault) = fault.as_ref().filter(stale) {
+                let is_stale = |fault: &&Fault| fault.kind == FaultKind::Stale && !mutated(Mutant::IgnoreStale);
+                if let Some(fault) = fault.as_ref().filter(is_stale) {
                     self.rewind(plan, step, fault);
                 }
             }
@@ -229,7 +234,7 @@ impl RunState {
         if let Some(why) = self.superseded.as_ref().or(self.unknown.as_ref()) {
             return Command::Leave { why: why.clone() };
         }
-        let back = self.turn.as_ref();
+        let rollback = self.turn.as_ref();
         if self.resumes > MAX_RESUMES {
             let why = format!("it was resumed {} times; the limit is {MAX_RESUMES}", self.resumes);
             return Command::End { state: EndState::NeedsHuman, why };
@@ -239,10 +244,10 @@ impl RunState {
         {
             return turn;
         }
-        let steps: Vec<Step> = match back {
+        let steps: Vec<Step> = match rollback {
             None => plan.steps().cloned().collect(),
             // This run never acquired the node's fence, so there is nothing to release.
-            Some((Reached::Prepared, _)) if !self.took_the_node(plan) => Vec::new(),
+            Some((Reached::Prepared, _)) if !self.may_hold_node(plan) => Vec::new(),
             Some((reached, _)) => plan.inverse(*reached),
         };
         for step in steps {
@@ -255,24 +260,26 @@ impl RunState {
                     return self.begin_step(plan, step);
                 }
                 StepState::Intended => return Command::Probe { step },
-                StepState::Failed { fault } if back.is_some() => return self.failed_back(plan, step, fault),
+                StepState::Failed { fault } if rollback.is_some() => {
+                    return self.after_failed_rollback_step(plan, step, fault);
+                }
                 StepState::Failed { fault } if step.kind == StepKind::Commit => {
-                    return self.failed_commit(plan, step, fault);
+                    return self.after_failed_commit(plan, step, fault);
                 }
                 StepState::Failed { fault } if !plan.can_go_back_from(self.reached(plan)) => {
-                    return self.failed_onward(plan, step, fault);
+                    return self.after_failure_without_rollback(plan, step, fault);
                 }
                 StepState::Failed { fault } => {
                     return Command::Turn { reached: self.reached(plan), cause: TurnCause::of_fault(&step.id, fault) };
                 }
             }
         }
-        match back {
+        match rollback {
             None => {
                 let why = match plan.goal {
                     Goal::Upgrade | Goal::Restore | Goal::Reboot => "all health checks passed throughout the soak",
                     Goal::Backup => "the backup was verified",
-                    Goal::Rehearse | Goal::Drill => return self.turn_as_planned(plan),
+                    Goal::Rehearse | Goal::Drill => return self.start_planned_rollback(plan),
                 };
                 Command::End { state: EndState::Committed, why: why.to_owned() }
             }
@@ -293,9 +300,9 @@ impl RunState {
     #[must_use]
     pub fn ask_back(&self, plan: &NodePlan, halt: &Halt) -> Option<Command> {
         let is_committing = plan.steps().any(|step| step.kind == StepKind::Commit && self.begun.contains(&step.id));
-        let cannot_go_back = !plan.can_go_back_from(self.reached(plan));
+        let cannot_roll_back = !plan.can_go_back_from(self.reached(plan));
         let is_closed = self.end.is_some() || self.superseded.is_some() || self.unknown.is_some();
-        if is_closed || self.turn.is_some() || is_committing || cannot_go_back {
+        if is_closed || self.turn.is_some() || is_committing || cannot_roll_back {
             return None;
         }
         let cause = TurnCause::of_halt(halt);
@@ -310,7 +317,7 @@ impl RunState {
         }
         let why = format!("{} was started {MAX_TRIES} times and its outcome is still unknown", step.id);
         if self.turn.is_some() {
-            let second = self.turn_to_stopped_copy(plan, &step, &why, None);
+            let second = self.start_second_rollback(plan, &step, &why, None);
             return second.unwrap_or(Command::End { state: EndState::NeedsHuman, why });
         }
         if step.kind == StepKind::Commit || !plan.can_go_back_from(self.reached(plan)) {
@@ -331,6 +338,7 @@ impl RunState {
         self.tries.get(id).copied().unwrap_or(0)
     }
 
+    /// The decision to roll back: how far the run had come, and why. `None` while the run takes its forward steps.
     #[must_use]
     pub const fn turn(&self) -> Option<&(Reached, TurnCause)> {
         self.turn.as_ref()

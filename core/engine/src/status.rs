@@ -58,6 +58,7 @@ pub struct RunStatus {
 pub struct Proven {
     pub run: String,
     pub at: Timestamp,
+    /// Whether it passed.
     pub held: bool,
 }
 
@@ -82,26 +83,7 @@ impl Status {
     /// commands.
     #[must_use]
     pub fn advice(&self) -> Advice {
-        let waits_for_user = self.policy.as_ref().filter(|policy| policy.needs_user);
-        let on_nodes = || self.nodes.iter().enumerate().find_map(|(place, node)| self.advice_on_node(node, place == 0));
-        let failed_drill = self.drill.as_ref().filter(|drill| !drill.held);
-        let trouble = (self
-            .run
-            .as_ref()
-            .and_then(|run| self.advice_on_run(run))
-            .or_else(|| self.advice_on_another_cluster())
-            .or_else(on_nodes))
-        .or_else(|| {
-            self.backup_trouble
-                .as_ref()
-                .map(|_| ("Scheduled backups are not working.".into(), "belay auto status".into()))
-        })
-        .or_else(|| {
-            self.upload_trouble.as_ref().map(|_| ("The upload to S3 failed.".into(), "journalctl -u belay-s3".into()))
-        })
-        .or_else(|| waits_for_user.map(|_| ("The policy is waiting for you.".into(), "belay auto status".into())))
-        .or_else(|| failed_drill.map(|_| ("The last drill failed.".into(), self.belay("drill"))));
-        if let Some((verdict, next)) = trouble {
+        if let Some((verdict, next)) = self.most_urgent_problem() {
             return Advice { well: false, verdict, next };
         }
         if !self.worse.is_empty() {
@@ -116,23 +98,59 @@ impl Status {
             return Advice { well: true, verdict, next };
         }
         let mut versions = self.nodes.iter().filter_map(|node| node.version.as_ref());
-        let differ = versions.next().is_some_and(|first| versions.any(|it| it != first));
+        let have_different_versions = versions.next().is_some_and(|first| versions.any(|it| it != first));
         let (verdict, command) = match &self.backup {
             // Only the report knows whether the user was upgrading or rolling back.
-            _ if differ && self.run.is_some() => ("All nodes are ready, but run different versions.", "report"),
+            _ if have_different_versions && self.run.is_some() => {
+                ("All nodes are ready, but run different versions.", "report")
+            }
             None => ("All nodes are ready. There is no backup yet.", "backup"),
             Some(_) => ("All nodes are ready.", "check stable"),
         };
         Advice { well: true, verdict: verdict.to_owned(), next: self.belay(command) }
     }
 
+    /// The problem that needs attention first, as a verdict and the command to run next. The `advice_on_…` methods return the same
+    /// pair.
+    fn most_urgent_problem(&self) -> Option<(String, String)> {
+        if let Some(advice) = self.run.as_ref().and_then(|run| self.advice_on_run(run)) {
+            return Some(advice);
+        }
+        if let Some(advice) = self.advice_on_another_cluster() {
+            return Some(advice);
+        }
+        for (index, node) in self.nodes.iter().enumerate() {
+            let is_queried_node = index == 0;
+            if let Some(advice) = self.advice_on_node(node, is_queried_node) {
+                return Some(advice);
+            }
+        }
+        if self.backup_trouble.is_some() {
+            return Some(("Scheduled backups are not working.".into(), "belay auto status".into()));
+        }
+        if self.upload_trouble.is_some() {
+            return Some(("The upload to S3 failed.".into(), "journalctl -u belay-s3".into()));
+        }
+        if self.policy.as_ref().is_some_and(|policy| policy.needs_user) {
+            return Some(("The policy is waiting for you.".into(), "belay auto status".into()));
+        }
+        if self.drill.as_ref().is_some_and(|drill| !drill.held) {
+            return Some(("The last drill failed.".into(), self.belay("drill")));
+        }
+        None
+    }
+
+    /// The `belay` command line for this subcommand, with `--node` if the node is another machine.
     fn belay(&self, command: &str) -> String {
         format!("belay {command}{}", self.ssh.as_ref().map(|ssh| format!(" --node {ssh}")).unwrap_or_default())
     }
 
     fn advice_on_another_cluster(&self) -> Option<(String, String)> {
-        let (run, confirm) =
-            (&self.backup.as_ref().filter(|_| self.another_cluster)?.run, self.belay("backup --new-cluster"));
+        if !self.another_cluster {
+            return None;
+        }
+        let run = &self.backup.as_ref()?.run;
+        let confirm = self.belay("backup --new-cluster");
         let says = format!(
             "K3s is running a different cluster than before, so data may have been lost. The last backup of the \
              previous cluster is {run}."
@@ -143,14 +161,18 @@ impl Status {
         ))
     }
 
-    fn advice_on_node(&self, node: &NodeStatus, is_asked: bool) -> Option<(String, String)> {
+    fn advice_on_node(&self, node: &NodeStatus, is_queried_node: bool) -> Option<(String, String)> {
         let (name, unit) = (&node.name, &self.unit);
         let restore = self.belay(&format!("restore {}", self.backup.as_ref().map_or("--backup DIR", |it| &it.run)));
-        let there = self.nodes.first().filter(|_| self.ssh.is_some()).map(|it| format!("on {}: ", it.name));
-        let there = there.unwrap_or_default();
-        let (log, start) = (format!("{there}journalctl -u {unit} -e"), format!("{there}systemctl start {unit}"));
+        // The prefix that says on which machine to run a command.
+        let there = match self.nodes.first() {
+            Some(queried_node) if self.ssh.is_some() => format!("on {}: ", queried_node.name),
+            _ => String::new(),
+        };
+        let log = format!("{there}journalctl -u {unit} -e");
+        let start = format!("{there}systemctl start {unit}");
         let (says, next) = match node.state {
-            NodeState::Unknown if is_asked => {
+            NodeState::Unknown if is_queried_node => {
                 ("is an agent. Only a server can report the cluster's status", "belay status --node root@SERVER".into())
             }
             NodeState::Ready | NodeState::Unknown => return None,
@@ -164,7 +186,7 @@ impl Status {
             NodeState::DatabaseDamaged => ("finds no data in its database", restore),
             NodeState::Stopped => ("is not running K3s", start),
             NodeState::NoApi => ("has an API server that is not responding", log),
-            NodeState::NotReady if is_asked => ("is not ready", log),
+            NodeState::NotReady if is_queried_node => ("is not ready", log),
             NodeState::NotReady => ("is not ready", format!("{there}k3s kubectl describe node {name}")),
         };
         Some((format!("{name} {says}."), next))

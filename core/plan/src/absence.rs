@@ -51,7 +51,9 @@ impl RebootSurvey {
         moves_dns: bool,
     ) -> Option<Absence> {
         let pods = self.pods_of(&node.name)?;
-        let (mut absence, mut lost) = (Absence::default(), BTreeMap::<String, u32>::new());
+        let mut absence = Absence::default();
+        // For each workload, the number of ready pods that stop with the node.
+        let mut lost = BTreeMap::<String, u32>::new();
         for pod in &pods.pods {
             match Stay::of(pod) {
                 None if is_drained => {}
@@ -60,10 +62,13 @@ impl RebootSurvey {
                 Some(Stay::Job) => drop(absence.ended_jobs.insert(workload_of(pod))),
                 _ => *lost.entry(workload_of(pod)).or_default() += u32::from(pod.ready),
             }
-            let mounted = pod.network_volumes.iter().filter(|_| !(is_drained && may_leave(pod)));
-            absence
-                .mounted
-                .extend(mounted.map(|(volume, driver)| format!("{volume} of {} ({driver})", workload_of(pod))));
+            let is_evicted = is_drained && may_leave(pod);
+            if !is_evicted {
+                let volumes = pod.network_volumes.iter();
+                absence
+                    .mounted
+                    .extend(volumes.map(|(volume, driver)| format!("{volume} of {} ({driver})", workload_of(pod))));
+            }
         }
         let workloads = facts.cluster.iter().flat_map(|cluster| cluster.workloads.iter().flatten());
         let mut ready: BTreeMap<String, u32> =
@@ -72,6 +77,7 @@ impl RebootSurvey {
         for pod in self.pods.iter().filter(|it| it.node != node.name).flat_map(|it| &it.pods).filter(|pod| pod.ready) {
             ready.entry(workload_of(pod)).or_insert(u32::MAX);
         }
+        // A workload is down only if all of its ready pods are on this node.
         lost.retain(|name, here| *here > 0 && ready.get(name).is_none_or(|all| all <= here));
         absence.away = lost.into_keys().collect();
         absence.stalled = self.users_of_volumes_on(&node.name);
@@ -103,18 +109,21 @@ impl RebootSurvey {
         // Longhorn's budget for an instance manager allows no disruption while that pod runs any replica. `last_replicas` checks the
         // risk that this budget protects against.
         let is_of_longhorn = |pod: &NodePod| pod.owner.as_ref().is_some_and(|it| it.starts_with("InstanceManager "));
-        let ending = pods
+        let stopping_pods = pods
             .pods
             .iter()
             .filter(|pod| pod.ready && !is_of_longhorn(pod) && !(is_drained && Stay::of(pod).is_none()));
-        let (mut refusing, mut counts) = (BTreeSet::new(), BTreeMap::<String, u32>::new());
-        for (pod, name) in ending.flat_map(|pod| pod.budgets.iter().map(move |name| (pod, name))) {
-            let under_one = NodePod { budgets: vec![name.clone()], ..pod.clone() };
-            refusing.extend(refusing_budget(pods, &under_one).map(|budget| format!("{}: {budget}", workload_of(pod))));
-            *counts.entry(format!("{}/{name}", pod.namespace)).or_default() += 1;
+        let mut refusing = BTreeSet::new();
+        let mut pods_per_budget = BTreeMap::<String, u32>::new();
+        for (pod, name) in stopping_pods.flat_map(|pod| pod.budgets.iter().map(move |name| (pod, name))) {
+            let pod_with_one_budget = NodePod { budgets: vec![name.clone()], ..pod.clone() };
+            refusing.extend(
+                refusing_budget(pods, &pod_with_one_budget).map(|budget| format!("{}: {budget}", workload_of(pod))),
+            );
+            *pods_per_budget.entry(format!("{}/{name}", pod.namespace)).or_default() += 1;
         }
         // Rook's OSD budget is meant per host: when the first OSD stops, Rook lifts the budget for the other OSDs on that host.
-        for (budget, here) in counts.into_iter().filter(|(budget, _)| !budget.ends_with("/rook-ceph-osd")) {
+        for (budget, here) in pods_per_budget.into_iter().filter(|(budget, _)| !budget.ends_with("/rook-ceph-osd")) {
             let allowed = pods.allowed.get(&budget).filter(|allowed| **allowed < here);
             refusing.extend(allowed.map(|allowed| {
                 format!(
@@ -137,38 +146,41 @@ impl RebootSurvey {
                 healthy.entry(text(replica, "/spec/volumeName")).or_default().insert(text(replica, "/spec/nodeID"));
             }
         }
-        let last = |volume: &Value| {
+        let describe_if_last_replica = |volume: &Value| {
             let name = text(volume, "/metadata/name");
             healthy.get(name).filter(|nodes| nodes.iter().all(|it| *it == node))?;
-            let mounts = |pod: &&NodePod| {
+            let mounts_volume = |pod: &&NodePod| {
                 [name, text(volume, "/status/kubernetesStatus/pvName")]
                     .iter()
                     .any(|it| pod.network_volumes.contains_key(*it))
             };
-            let shared =
-                self.pods.iter().filter(|it| it.pods.iter().any(|pod| mounts(&pod))).map(|it| it.node.as_str());
-            let user =
-                [text(volume, "/status/currentNodeID")].into_iter().chain(shared).find(|it| !["", node].contains(it));
-            let moves = is_drained
+            let nodes_of_users =
+                self.pods.iter().filter(|it| it.pods.iter().any(|pod| mounts_volume(&pod))).map(|it| it.node.as_str());
+            let user = [text(volume, "/status/currentNodeID")]
+                .into_iter()
+                .chain(nodes_of_users)
+                .find(|it| !["", node].contains(it));
+            let is_user_drained = is_drained
                 && self
                     .pods_of(node)
-                    .is_some_and(|it| it.pods.iter().filter(mounts).any(|pod| Stay::of(pod).is_none()));
-            let user = user.or(moves.then_some("a pod that the drain moves"))?;
+                    .is_some_and(|it| it.pods.iter().filter(mounts_volume).any(|pod| Stay::of(pod).is_none()));
+            let user = user.or(is_user_drained.then_some("a pod that the drain moves"))?;
             Some(format!("the last healthy replica of Longhorn volume {name}, which {user} uses"))
         };
-        self.volumes.iter().filter_map(last).collect()
+        self.volumes.iter().filter_map(describe_if_last_replica).collect()
     }
 
     /// What would block the reboot of this node. Nothing does in a single-node cluster, because there is no other node to wait for.
     #[must_use]
     pub fn blockers(&self, facts: &Facts, node: &NodeFacts, is_drained: bool) -> Vec<Blocker> {
+        if !has_several_nodes(facts) {
+            return Vec::new();
+        }
         let budgets = self.refusing_budgets(&node.name, is_drained).into_iter().map(|says| (BlockerKind::Budget, says));
         let replicas =
             self.last_replicas(&node.name, is_drained).into_iter().map(|says| (BlockerKind::LastReplica, says));
         let all = budgets.chain(replicas).chain(database_on(facts, node).map(|says| (BlockerKind::Database, says)));
-        all.filter(|_| has_several_nodes(facts))
-            .map(|(kind, says)| Blocker { kind, node: node.name.clone(), says })
-            .collect()
+        all.map(|(kind, says)| Blocker { kind, node: node.name.clone(), says }).collect()
     }
 }
 
@@ -187,9 +199,9 @@ pub(crate) fn database_on(facts: &Facts, node: &NodeFacts) -> Option<String> {
         || facts.nodes.iter().filter_map(|server| Some((server, server.datastore.as_ref()?.external.as_ref()?)));
     let is_loopback = |address: &String| address.parse::<std::net::IpAddr>().is_ok_and(|it| it.is_loopback());
     let has_proxies = databases().filter(|(_, it)| it.host_addresses.iter().any(is_loopback)).count() > 1;
-    let own: Vec<&String> = node.around.iter().flat_map(|it| it.addresses.iter().flatten()).collect();
+    let node_addresses: Vec<&String> = node.around.iter().flat_map(|it| it.addresses.iter().flatten()).collect();
     let is_here = |server: &NodeFacts, address| {
-        own.contains(&address) || server.name == node.name && is_loopback(address) && !has_proxies
+        node_addresses.contains(&address) || server.name == node.name && is_loopback(address) && !has_proxies
     };
     databases()
         .find(|(server, it)| it.host_addresses.iter().any(|address| is_here(server, address)))

@@ -100,25 +100,30 @@ impl AddOns {
         archive: Option<ImageArchive>,
     ) -> Option<Self> {
         // Like K3s itself, Belay imports archives only into K3s' own containerd.
-        let archive = archive.filter(|_| !node.has_own_runtime());
+        let archive = if node.has_own_runtime() { None } else { archive };
         let running = running_images(cluster);
         if running.is_empty() && list.is_none() && archive.is_none() {
             return None;
         }
         let listed: Vec<ImageName> = list.into_iter().flatten().filter_map(|line| ImageName::parse(line)).collect();
-        let (mut images, mut replaced, mut kept) = (Vec::new(), Vec::new(), Vec::new());
+        let mut images = Vec::new();
+        let mut replaced = Vec::new();
+        let mut kept = Vec::new();
         for new in &listed {
-            let place = |old: &ImageName| old.beside(new).to_string();
+            let name_to_pull = |old: &ImageName| old.beside(new).to_string();
             // A node without a registry needs every image, because a pod may move to it.
-            let is_brought = |old: &ImageName| archive.is_some() || old.tag() != new.tag();
+            let must_be_fetched = |old: &ImageName| archive.is_some() || old.tag() != new.tag();
             match new.short() {
                 PAUSE => images.extend(
-                    sandbox_image(node).filter(|old| old.is_version_of(new) && is_brought(old)).as_ref().map(place),
+                    sandbox_image(node)
+                        .filter(|old| old.is_version_of(new) && must_be_fetched(old))
+                        .as_ref()
+                        .map(name_to_pull),
                 ),
                 BUSYBOX if archive.is_none() => {}
-                BUSYBOX => {
-                    images.extend(running.iter().filter(|(_, old)| old.short() == LOCAL_PATH).map(|it| place(&it.1)))
-                }
+                BUSYBOX => images.extend(
+                    running.iter().filter(|(_, old)| old.short() == LOCAL_PATH).map(|(_, old)| name_to_pull(old)),
+                ),
 
                 _ => {
                     for (workload, old) in running.iter().filter(|(_, old)| old.is_version_of(new)) {
@@ -126,12 +131,14 @@ impl AddOns {
                             kept.push(KeptAddOn { workload: workload.clone(), image: old.to_string(), why });
                             continue;
                         }
-                        images.extend(is_brought(old).then(|| place(old)));
+                        if must_be_fetched(old) {
+                            images.push(name_to_pull(old));
+                        }
                         if old.tag() != new.tag() {
                             replaced.push(Replaced {
                                 workload: workload.clone(),
                                 from: old.to_string(),
-                                to: place(old),
+                                to: name_to_pull(old),
                             });
                         }
                     }
@@ -144,11 +151,11 @@ impl AddOns {
         kept.dedup();
         // Only a server with the API replaces add-ons.
         let is_server = node.has_api();
-        let spare_dns = spare_dns(cluster).filter(|_| is_server);
-        let changes = |old: &ImageName| {
+        let spare_dns = if is_server { spare_dns(cluster) } else { None };
+        let is_replaced_balancer = |old: &ImageName| {
             old.short() == BALANCER && !listed.iter().any(|new| old.is_version_of(new) && old.tag() == new.tag())
         };
-        let spare_balancers = is_server && running.iter().any(|(_, old)| changes(old));
+        let spare_balancers = is_server && running.iter().any(|(_, old)| is_replaced_balancer(old));
         let is_traefik = |workload: &String| workload == TRAEFIK_DEPLOYMENT && is_server;
         let is_applied = AddOn::TRAEFIK.why_not_applied(node).is_none();
         let pinned = kept.iter().find(|it| is_applied && is_traefik(&it.workload)).map(|it| it.image.clone());
@@ -195,8 +202,8 @@ impl AddOns {
 
     /// The optional steps that a plan with these add-ons has.
     pub(crate) fn steps(&self) -> impl Iterator<Item = StepKind> + use<> {
-        let brings = !self.images.is_empty() || self.archive.is_some();
-        brings.then_some(StepKind::Images).into_iter().chain(self.has_spares().then_some(StepKind::SparePods))
+        let fetches_images = !self.images.is_empty() || self.archive.is_some();
+        fetches_images.then_some(StepKind::Images).into_iter().chain(self.has_spares().then_some(StepKind::SparePods))
     }
 }
 
@@ -205,14 +212,15 @@ impl Plan {
     /// server pulls those images first.
     #[must_use]
     pub fn with_add_ons_from_before(mut self, upgrade: &Self, date: jiff::civil::Date) -> Self {
-        let back = |it: &Replaced| Replaced { workload: it.workload.clone(), from: it.to.clone(), to: it.from.clone() };
+        let reversed =
+            |it: &Replaced| Replaced { workload: it.workload.clone(), from: it.to.clone(), to: it.from.clone() };
         for server in self.nodes.iter_mut().filter(|node| node.has_api()) {
             let upgraded = upgrade.node(server.node());
-            let then = upgraded.and_then(|node| node.add_ons.as_ref()).filter(|it| it.listed);
-            server.add_ons = then.map(|then| AddOns {
+            let upgraded_add_ons = upgraded.and_then(|node| node.add_ons.as_ref()).filter(|it| it.listed);
+            server.add_ons = upgraded_add_ons.map(|upgraded_add_ons| AddOns {
                 listed: true,
-                replaced: then.replaced.iter().map(back).collect(),
-                deleted_at: then.deleted_at,
+                replaced: upgraded_add_ons.replaced.iter().map(reversed).collect(),
+                deleted_at: upgraded_add_ons.deleted_at,
                 ..AddOns::default()
             });
             // A plan without a baseline means that K3s is down, and so is its container runtime.
@@ -246,7 +254,10 @@ fn running_images(cluster: &ClusterFacts) -> Vec<(String, ImageName)> {
 
 /// The pause image of the node, unless the user has chosen it.
 fn sandbox_image(node: &NodeFacts) -> Option<ImageName> {
-    ImageName::parse(node.sandbox_image.as_ref().filter(|_| node.config.last("pause-image").is_none())?)
+    if node.config.last("pause-image").is_some() {
+        return None;
+    }
+    ImageName::parse(node.sandbox_image.as_ref()?)
 }
 
 /// Why a release does not update this workload, although it runs one of K3s' images. An agent does not know the options of its servers.
@@ -267,6 +278,7 @@ fn why_kept(workload: &str, image: &ImageName, cluster: &ClusterFacts, node: &No
 fn spare_dns(cluster: &ClusterFacts) -> Option<SpareDns> {
     let dns = cluster.workloads.iter().flatten().find(|workload| name_of(workload) == DNS_DEPLOYMENT);
     dns.filter(|dns| dns.desired == 1 && cluster.dns.is_some())?;
-    let open = cluster.nodes.iter().filter(|node| node.ready && !node.unschedulable && !node.tainted).count();
-    Some(if open == 1 && cluster.nodes.len() > 1 { SpareDns::GivesWay } else { SpareDns::Bridges })
+    let schedulable_nodes =
+        cluster.nodes.iter().filter(|node| node.ready && !node.unschedulable && !node.tainted).count();
+    Some(if schedulable_nodes == 1 && cluster.nodes.len() > 1 { SpareDns::GivesWay } else { SpareDns::Bridges })
 }

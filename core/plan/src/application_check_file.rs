@@ -12,9 +12,9 @@ use serde::Deserialize;
 use crate::{ApplicationCheck, Question};
 
 /// The default for how long a check may keep failing.
-const WITHIN: Span = Span::seconds(30);
+const DEFAULT_WITHIN: Span = Span::seconds(30);
 /// The maximum for `within`. It is limited because the upgrade waits for the check.
-const LONGEST: Span = Span::seconds(15 * 60);
+const MAX_WITHIN: Span = Span::seconds(15 * 60);
 /// How many checks a file may have.
 const MAX_CHECKS: usize = 100;
 
@@ -91,7 +91,9 @@ impl Entry {
         if name.is_empty() || name.chars().count() > 60 || name.chars().any(char::is_control) {
             return fail(line, "a check needs a name of at most 60 characters".to_owned());
         }
-        if let Some(expr) = self.expr.as_ref().filter(|_| self.object.is_none()) {
+        if self.object.is_none()
+            && let Some(expr) = &self.expr
+        {
             return fail(expr.referenced.line(), format!("`{name}` has `expr` without `object`"));
         }
         let ask = match (self.http, self.command, self.job, self.object) {
@@ -118,14 +120,16 @@ impl Entry {
             _ => return fail(line, format!("`{name}` needs exactly one of `http`, `command`, `job` and `object`")),
         };
         let within = match self.within {
-            None => WITHIN,
+            None => DEFAULT_WITHIN,
             Some(text) => match text.value.parse::<Span>() {
-                Ok(within) if within >= Span::seconds(1) && within <= LONGEST => within,
+                Ok(within) if within >= Span::seconds(1) && within <= MAX_WITHIN => within,
                 Ok(_) => return fail(text.referenced.line(), "`within` must be between 1s and 15m".to_owned()),
                 Err(why) => return fail(text.referenced.line(), why),
             },
         };
-        if let Some(clone) = self.clone.as_ref().filter(|_| !matches!(ask, Question::Command(_))) {
+        if !matches!(ask, Question::Command(_))
+            && let Some(clone) = &self.clone
+        {
             let why = "only a `command` takes `clone`: a rehearsal runs every `object` check, and has no pods for \
                 `http` or `job`";
             return fail(clone.referenced.line(), why.to_owned());
@@ -236,7 +240,7 @@ mod tests {
             let mut text = GOOD.to_owned();
             text.replace_range(place..place + cut, &typed);
             match read_own_checks(&text) {
-                Ok(checks) => prop_assert!(checks.iter().all(|it| !it.check.name.is_empty() && it.check.within <= LONGEST)),
+                Ok(checks) => prop_assert!(checks.iter().all(|it| !it.check.name.is_empty() && it.check.within <= MAX_WITHIN)),
                 Err(error) => prop_assert!((1..=text.lines().count() as u64 + 1).contains(&error.line), "{error}"),
             }
         }

@@ -25,8 +25,10 @@ impl Plan {
                 plan.volume_class = Some(class.name.clone());
                 plan.add_gate(GateName::CanaryVolume);
             } else {
-                let asking = plan.work.steps.iter_mut().filter(|step| step.kind == StepKind::Baseline);
-                asking.for_each(|step| step.not_asked.push(GateName::CanaryVolume));
+                // The storage classes could not be read, so the plan lists the check as skipped.
+                for baseline in plan.work.steps.iter_mut().filter(|step| step.kind == StepKind::Baseline) {
+                    baseline.not_asked.push(GateName::CanaryVolume);
+                }
             }
         }
         self.signed_again(date)

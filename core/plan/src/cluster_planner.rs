@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use belay_checks::Finding;
 use belay_facts::{Destination, Facts, K3sVersion, Mutant, NodeFacts, NodeRole, mutated};
 
-use crate::member::{members_with, servers_with};
+use crate::member::{count_etcd_members, count_servers_sharing_data};
 use crate::waves::groups_of_upgrade;
 use crate::{Group, NodePlan, Plan, PlanRequest, Refusal, RollbackMode, Server, plan};
 
@@ -36,17 +36,17 @@ pub fn plan_cluster(facts: &Facts, findings: &[Finding], request: &ClusterReques
     included.sort_by_key(|node| (node.has_only_etcd(), leads_etcd(node), &node.name));
     let of_role = |role: NodeRole| included.iter().copied().filter(move |node| node.role == role);
     let servers = of_role(NodeRole::Server).count();
-    if servers > 1 && of_role(NodeRole::Server).any(|node| servers_with(facts, node) < servers) {
+    if servers > 1 && of_role(NodeRole::Server).any(|node| count_servers_sharing_data(facts, node) < servers) {
         return Err(Refusal::Servers(servers));
     }
     let to = &request.each.to;
     // Another tool may have upgraded some nodes beyond this target. They stay unchanged.
     let is_upgrade = facts.oldest_version().is_some_and(|oldest| oldest < *to);
-    let is_beyond = |node: &NodeFacts| is_upgrade && version_of(node).is_some_and(|version| version > to);
+    let is_newer_than_target = |node: &NodeFacts| is_upgrade && version_of(node).is_some_and(|version| version > to);
     let last_with_old_etcd = last_with_old_etcd(facts, of_role(NodeRole::Server), &request.each);
     let mut plans: Vec<NodePlan> = Vec::new();
     let mut nothing_to_do = None;
-    for node in of_role(NodeRole::Server).chain(of_role(NodeRole::Agent)).filter(|node| !is_beyond(node)) {
+    for node in of_role(NodeRole::Server).chain(of_role(NodeRole::Agent)).filter(|node| !is_newer_than_target(node)) {
         let facts = facts.of_node(&node.name).ok_or(Refusal::Facts)?;
         let is_last = last_with_old_etcd == Some(&node.name);
         let class = if is_last { RollbackMode::LastMember } else { request.each.class };
@@ -66,10 +66,9 @@ pub fn plan_cluster(facts: &Facts, findings: &[Finding], request: &ClusterReques
         .collect();
     let is_planned = |node: &&NodeFacts| plans.iter().any(|plan| plan.node() == node.name);
     let agents: Vec<&NodeFacts> = of_role(NodeRole::Agent).filter(is_planned).collect();
-    let mut order =
-        groups_of_servers(servers.len(), plans.iter().filter(|plan| plan.way_back.class != RollbackMode::Swap));
+    let mut order = groups_of_servers(servers.len(), plans.iter().filter(|plan| plan.is_server()));
     order.extend(groups_of_upgrade(&agents, &request.canaries, request.at_once));
-    for plan in plans.iter_mut().filter(|plan| order.iter().any(|group| group.goes_on_beside(plan.node()))) {
+    for plan in plans.iter_mut().filter(|plan| order.iter().any(|group| group.overlaps_with_next(plan.node()))) {
         plan.soak_only_own_node();
         plan.sign(request.each.date);
     }
@@ -100,12 +99,12 @@ fn last_with_old_etcd<'a>(
     servers: impl Iterator<Item = &'a NodeFacts>,
     request: &PlanRequest,
 ) -> Option<&'a String> {
-    let moves = request.parts.iter().any(|part| part.name == "etcd" && part.may_move());
-    let mut servers: Vec<&NodeFacts> = servers.filter(|node| members_with(node) > 0).collect();
+    let may_change_minor = request.parts.iter().any(|part| part.name == "etcd" && part.may_move());
+    let mut servers: Vec<&NodeFacts> = servers.filter(|node| count_etcd_members(node) > 0).collect();
     servers.sort_by_key(|node| node.has_api());
-    let members = facts.nodes.iter().map(members_with).max().unwrap_or(0);
+    let members = facts.nodes.iter().map(count_etcd_members).max().unwrap_or(0);
     let last = servers.iter().rfind(|node| version_of(node).is_none_or(|version| *version < request.to))?;
-    (moves && servers_with(facts, last) > 1 && servers.len() == members).then_some(&last.name)
+    (may_change_minor && count_servers_sharing_data(facts, last) > 1 && servers.len() == members).then_some(&last.name)
 }
 
 /// Makes the plan that rolls a cluster back to its previous version. No agent may be newer than its server, so the agents go first,
@@ -129,8 +128,9 @@ pub fn plan_rollback(
     let names: Vec<&str> = agents.iter().map(NodePlan::node).collect();
     let mut order: Vec<Group> = groups_of_agents(&names, at_once).collect();
     if let Some(plan) = of_servers.first() {
-        let place = if plan.to < plan.from && !mutated(Mutant::RollBackServersFirst) { order.len() } else { 0 };
-        order.splice(place..place, groups_of_servers(servers.len(), of_servers.iter()));
+        let is_downgrade = plan.to < plan.from;
+        let index = if is_downgrade && !mutated(Mutant::RollBackServersFirst) { order.len() } else { 0 };
+        order.splice(index..index, groups_of_servers(servers.len(), of_servers.iter()));
     }
     // A run stores its cluster-wide data under the first node of its plan.
     let nodes: Vec<NodePlan> = of_servers.into_iter().chain(agents).collect();
@@ -165,10 +165,13 @@ const fn group_of_servers(count: usize) -> &'static str {
 /// Orders etcd-only servers first. In an upgrade, an API server may need the newer etcd. In a rollback, their kubelets must not stay
 /// newer than the API server.
 fn groups_of_servers<'a>(count: usize, plans: impl Iterator<Item = &'a NodePlan> + Clone) -> Vec<Group> {
-    let named = |only_etcd: bool| -> Vec<&str> {
+    let node_names = |only_etcd: bool| -> Vec<&str> {
         plans.clone().filter(|plan| plan.has_only_etcd() == only_etcd).map(NodePlan::node).collect()
     };
-    group("etcd", &named(true), 1).into_iter().chain(group(group_of_servers(count), &named(false), 1)).collect()
+    group("etcd", &node_names(true), 1)
+        .into_iter()
+        .chain(group(group_of_servers(count), &node_names(false), 1))
+        .collect()
 }
 
 /// One agent as the canary, followed by the others.
@@ -179,6 +182,6 @@ fn groups_of_agents(agents: &[&str], at_once: usize) -> impl Iterator<Item = Gro
 
 /// `None` if there are no such nodes.
 fn group(name: &str, nodes: &[&str], at_once: usize) -> Option<Group> {
-    let named = || nodes.iter().map(|node| (*node).to_owned()).collect();
-    (!nodes.is_empty()).then(|| Group { name: name.to_owned(), nodes: named(), at_once, overlaps: false })
+    let node_names = || nodes.iter().map(|node| (*node).to_owned()).collect();
+    (!nodes.is_empty()).then(|| Group { name: name.to_owned(), nodes: node_names(), at_once, overlaps: false })
 }

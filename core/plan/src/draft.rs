@@ -37,6 +37,7 @@ impl Draft {
         date: jiff::civil::Date,
     ) -> Result<NodePlan, Refusal> {
         let (node, touched) = only_node(facts, &preconditions)?;
+        let (checks, skipped_checks) = self.own_checks;
         let mut plan = NodePlan {
             belay: FORMAT.to_owned(),
             id: String::new(),
@@ -58,10 +59,10 @@ impl Draft {
             clone_from: None,
             reason: None,
             encrypt_to: Vec::new(),
-            last_drill: facts.last_drill().filter(|_| self.goal == Goal::Upgrade).map(LastDrill::of),
+            last_drill: if self.goal == Goal::Upgrade { facts.last_drill().map(LastDrill::of) } else { None },
             accepted: self.accepted,
-            checks: self.own_checks.0,
-            skipped_checks: self.own_checks.1,
+            checks,
+            skipped_checks,
             unwatched: facts.cluster.as_ref().map(|cluster| cluster.unwatched.clone()).unwrap_or_default(),
             restarts: None,
             volume_class: None,

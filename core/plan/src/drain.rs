@@ -79,18 +79,24 @@ impl Drain {
         }
     }
 
-    pub(crate) fn foresee(within: Span, pods: Option<&NodePods>) -> Self {
+    /// Predicts the drain of a node with these pods. `within` is its deadline.
+    pub(crate) fn predict(within: Span, pods: Option<&NodePods>) -> Self {
         let mut drain = Self { within, is_unread: pods.is_none(), ..Self::default() };
-        for (pods, pod) in pods.into_iter().flat_map(|pods| pods.pods.iter().map(move |pod| (pods, pod))) {
+        let Some(pods) = pods else { return drain };
+        for pod in &pods.pods {
             let workload = workload_of(pod);
             match Stay::of(pod) {
                 Some(Stay::OfNode) => {}
                 Some(why) => drop(drain.stays.insert(format!("{workload} ({why})"))),
                 None => {
-                    drain.blocks.extend(
-                        refusing_budget(pods, pod).filter(|_| pod.ready).map(|budget| format!("{workload}: {budget}")),
-                    );
-                    drain.loses_files.extend((!pod.empty_dirs.is_empty()).then(|| workload.clone()));
+                    if pod.ready
+                        && let Some(budget) = refusing_budget(pods, pod)
+                    {
+                        drain.blocks.insert(format!("{workload}: {budget}"));
+                    }
+                    if !pod.empty_dirs.is_empty() {
+                        drain.loses_files.insert(workload.clone());
+                    }
                     drain.moves.insert(workload);
                 }
             }
@@ -124,13 +130,13 @@ impl Moving {
         if let Some(budget) = others.iter().flat_map(|other| &other.budgets).find(|it| self.budgets.contains(*it)) {
             return Some(format!("PodDisruptionBudget {budget} protects pods on both"));
         }
-        let takes_all = |(workload, here): &(&String, &u32)| {
+        let evicts_all_replicas = |(workload, here): &(&String, &u32)| {
             let elsewhere: u32 = others.iter().filter_map(|other| other.replicas.get(*workload)).sum();
             elsewhere > 0 && ready.get(*workload).is_none_or(|ready| *here + elsewhere >= *ready)
         };
         self.replicas
             .iter()
-            .find(takes_all)
+            .find(evicts_all_replicas)
             .map(|(workload, _)| format!("together they run all replicas of {workload}"))
     }
 }

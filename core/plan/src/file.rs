@@ -1,5 +1,7 @@
 //! The released file formats of a plan, and their digests. `plan/v1` is for a single server. `plan/v2` is for any other plan, and
 //! contains each node in the form of `plan/v1`.
+//!
+//! To *sign* a plan here means to compute its digest, and the id that follows from it. No key is involved.
 
 use belay_facts::Digest;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -68,9 +70,9 @@ impl Plan {
         struct V2(#[serde(with = "Plan")] Plan);
         format_of(text).ok().filter(|format| format == CLUSTER_FORMAT)?;
         Some(read_plan_yaml(text).map_err(|error| PlanError::yaml(&error)).and_then(|V2(plan)| {
-            let is = plan.content_digest();
-            if is != plan.digest {
-                return Err(PlanError::Edited { said: plan.digest, is });
+            let actual = plan.content_digest();
+            if actual != plan.digest {
+                return Err(PlanError::Edited { said: plan.digest, is: actual });
             }
             let lints = plan.lint();
             if lints.is_empty() { Ok(plan) } else { Err(PlanError::ClusterLint(lints)) }
@@ -146,9 +148,9 @@ impl NodePlan {
             return Err(PlanError::Format(format.chars().take(40).collect()));
         }
         let read = read_plan_yaml::<Self>(text).map_err(|e| PlanError::yaml(&e)).and_then(|plan| {
-            let is = plan.content_digest();
-            if is != plan.digest {
-                return Err(PlanError::Edited { said: plan.digest, is });
+            let actual = plan.content_digest();
+            if actual != plan.digest {
+                return Err(PlanError::Edited { said: plan.digest, is: actual });
             }
             let mut unknown = Vec::new();
             let written = read_plan_yaml(text).map_err(|e| PlanError::yaml(&e))?;

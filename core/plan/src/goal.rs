@@ -38,23 +38,23 @@ impl Goal {
     /// The kinds of all steps on a node for this goal and rollback mode, in order. Optional steps are included only if they are in
     /// `wanted`.
     #[must_use]
-    pub fn steps(self, way_back: RollbackMode, wanted: &[StepKind]) -> Vec<StepKind> {
+    pub fn steps(self, rollback_mode: RollbackMode, wanted: &[StepKind]) -> Vec<StepKind> {
         let run = match self {
             // A node without data of its own is rolled back in the same way as it is upgraded: only its binary is replaced.
-            Self::Upgrade | Self::Restore if way_back == RollbackMode::Swap => Run::BinaryOnly,
-            Self::Upgrade | Self::Restore if way_back.is_of_member() => Run::Member,
+            Self::Upgrade | Self::Restore if rollback_mode == RollbackMode::Swap => Run::BinaryOnly,
+            Self::Upgrade | Self::Restore if rollback_mode.is_of_member() => Run::Member,
             Self::Upgrade => Run::Upgrade,
             // A rollback that keeps the data is an upgrade to the earlier binary.
-            Self::Restore if way_back == RollbackMode::Binary => Run::Upgrade,
-            Self::Restore if way_back == RollbackMode::Aside => Run::RestoreAside,
+            Self::Restore if rollback_mode == RollbackMode::Binary => Run::Upgrade,
+            Self::Restore if rollback_mode == RollbackMode::Aside => Run::RestoreAside,
             Self::Restore => Run::Restore,
             Self::Backup => Run::Backup,
             Self::Rehearse => Run::Rehearsal,
             Self::Drill => Run::Drill,
             Self::Reboot => Run::Reboot,
         };
-        let mut kinds = run.steps(way_back, wanted);
-        if self == Self::Restore && way_back == RollbackMode::Binary && !wanted.contains(&StepKind::Baseline) {
+        let mut kinds = run.steps(rollback_mode, wanted);
+        if self == Self::Restore && rollback_mode == RollbackMode::Binary && !wanted.contains(&StepKind::Baseline) {
             // The newer K3s may not run at all.
             kinds.retain(|kind| *kind != StepKind::Baseline);
         }
@@ -71,9 +71,9 @@ fn apply_mutants(kinds: &mut [StepKind]) {
         (Mutant::StopBeforeProof, ProveBackup, Stop),
         (Mutant::CommitBeforeSoak, Soak, Commit),
     ] {
-        let place = |kind| kinds.iter().position(|it| *it == kind);
+        let position_of = |kind| kinds.iter().position(|it| *it == kind);
         if mutated(mutant)
-            && let (Some(one), Some(other)) = (place(one), place(other))
+            && let (Some(one), Some(other)) = (position_of(one), position_of(other))
         {
             kinds.swap(one, other);
         }

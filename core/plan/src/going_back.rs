@@ -6,7 +6,7 @@ use belay_facts::{DatastoreKind, Destination, Facts, K3sVersion, KubeNode, NodeF
 use belay_steps::{Earlier, Restorable};
 
 use crate::cluster_planner::leads_etcd;
-use crate::member::way_class;
+use crate::member::rollback_mode_of;
 use crate::present::{changed_address_note, ensure_database_takes, ensure_same_name_and_addresses};
 use crate::shared_data::{chart_obstacle, has_etcd, why_versions_differ};
 use crate::{
@@ -66,18 +66,19 @@ pub fn nodes_to_roll_back<'a>(
     };
     if let Some(server) = member {
         // Check the running etcd, because the plan may not have known the etcd version of its release.
-        let has_last = committed.iter().any(|plan| plan.way_back.class == RollbackMode::LastMember);
-        let etcd = before.map(|before| Part::etcd_between(before, now, has_last));
+        let has_upgraded_last_member = committed.iter().any(|plan| plan.way_back.class == RollbackMode::LastMember);
+        let etcd = before.map(|before| Part::etcd_between(before, now, has_upgraded_last_member));
         let is_sure = etcd.as_ref().is_some_and(|etcd| etcd.moved().is_some());
-        if is_sure || has_last && etcd.as_ref().is_none_or(Part::may_move) {
+        if is_sure || has_upgraded_last_member && etcd.as_ref().is_none_or(Part::may_move) {
             let (run, old, new) = (server.id.clone(), server.from.clone(), server.to.clone());
             return Err(Refusal::EtcdMoved { run, old, new, is_sure });
         }
     }
-    let has_new =
+    let runs_new_version =
         |plan: &NodePlan| cluster.nodes.iter().any(|it| it.name == plan.node() && it.kubelet != plan.from.tag());
-    let go_back = committed.iter().filter(|plan| !plan.way_back.class.keeps_copy() && has_new(plan));
-    Ok(go_back.map(|plan| plan.node()).filter(|node| !without.contains(&node.to_lowercase())).collect())
+    let plans_to_roll_back =
+        committed.iter().filter(|plan| !plan.way_back.class.keeps_copy() && runs_new_version(plan));
+    Ok(plans_to_roll_back.map(|plan| plan.node()).filter(|node| !without.contains(&node.to_lowercase())).collect())
 }
 
 /// The agents that were not part of the cluster during `run`, and are newer than the version before it.
@@ -152,13 +153,12 @@ impl GoingBack {
     pub fn plan_binaries(&mut self, before: Option<Facts>) -> Result<Plan, Refusal> {
         let server = self.server()?;
         let is_stable = self.facts.cluster.is_some() && runs_steadily(server);
-        let is_only_server = way_class(&self.facts, server, RollbackMode::Binary) == RollbackMode::Binary;
-        if let Some(earlier) = self.binaries.get(&server.name).filter(|_| is_only_server) {
+        let is_only_server = rollback_mode_of(&self.facts, server, RollbackMode::Binary) == RollbackMode::Binary;
+        if is_only_server && let Some(earlier) = self.binaries.get(&server.name) {
             self.ensure_no_newer_agents(&server.name, &earlier.version)?;
         }
         self.facts.cluster = self.facts.cluster.take().or_else(|| before?.cluster);
-        let (mut servers, agents): (Vec<NodePlan>, _) =
-            self.binary_plans()?.into_iter().partition(|plan| plan.way_back.class != RollbackMode::Swap);
+        let (mut servers, agents): (Vec<NodePlan>, _) = self.binary_plans()?.into_iter().partition(NodePlan::is_server);
         for server in servers.iter_mut().filter(|plan| plan.way_back.class == RollbackMode::Binary && !is_stable) {
             server.drop_baseline();
             server.sign(self.date);
@@ -187,6 +187,8 @@ impl GoingBack {
         plan_rollback(self.servers(), vec![plan], agents, 1, self.date)
     }
 
+    /// Verifies that the server can restore this state, as far as external datastores are concerned.
+    ///
     /// # Errors
     /// If the earlier or the current state is in an external datastore, and Belay cannot restore the earlier state to the current
     /// datastore.
@@ -210,16 +212,16 @@ impl GoingBack {
     /// then keeps the remaining files. An unreadable database may only be busy, and other servers may be writing to it.
     #[must_use]
     pub fn loses_writes(&self, copy: &Restorable) -> bool {
-        let runs = |node: &NodeFacts| node.unit.as_ref().is_some_and(|unit| unit.active_state == "active");
+        let is_running = |node: &NodeFacts| node.unit.as_ref().is_some_and(|unit| unit.active_state == "active");
         copy.datastore.is_sql_server()
-            || self.facts.asked_node().is_none_or(|node| why_unreadable(node, copy).is_none() || runs(node))
+            || self.facts.asked_node().is_none_or(|node| why_unreadable(node, copy).is_none() || is_running(node))
     }
 
     fn ensure_no_newer_agents(&self, server: &str, to: &K3sVersion) -> Result<(), Refusal> {
         let nodes = self.facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
-        let stay = nodes.filter(|node| node.name != server && !self.binaries.contains_key(&node.name));
+        let unchanged_nodes = nodes.filter(|node| node.name != server && !self.binaries.contains_key(&node.name));
         let is_newer = |node: &&KubeNode| node.kubelet.parse::<K3sVersion>().is_ok_and(|it| it.minor > to.minor);
-        let agents: Vec<String> = stay.filter(is_newer).map(|node| node.name.clone()).collect();
+        let agents: Vec<String> = unchanged_nodes.filter(is_newer).map(|node| node.name.clone()).collect();
         if agents.is_empty() { Ok(()) } else { Err(Refusal::NewerAgents { agents, to: to.clone() }) }
     }
 
@@ -230,15 +232,16 @@ impl GoingBack {
     /// The servers in the facts. The first node counts as one even if nothing is left of its K3s installation.
     pub(crate) fn servers(&self) -> Vec<Server> {
         let servers =
-            self.facts.nodes.iter().enumerate().filter(|(place, it)| *place == 0 || it.role != NodeRole::Agent);
+            self.facts.nodes.iter().enumerate().filter(|(index, it)| *index == 0 || it.role != NodeRole::Agent);
         servers.map(|(_, it)| Server { name: it.name.clone(), ssh: self.ssh.get(&it.name).cloned() }).collect()
     }
 
     /// The plans that roll back only a binary. The etcd leader goes last, so that leadership is transferred only once.
     pub(crate) fn binary_plans(&self) -> Result<Vec<NodePlan>, Refusal> {
-        let kept = |node: &'_ NodeFacts| Some((leads_etcd(node), self.binaries.get_key_value(&node.name)?));
-        let mut nodes: Vec<_> = self.facts.nodes.iter().filter_map(kept).collect();
-        nodes.sort_by_key(|(leads, (name, _))| (*leads, *name));
+        let with_previous_binary =
+            |node: &'_ NodeFacts| Some((leads_etcd(node), self.binaries.get_key_value(&node.name)?));
+        let mut nodes: Vec<_> = self.facts.nodes.iter().filter_map(with_previous_binary).collect();
+        nodes.sort_by_key(|(is_leader, (name, _))| (*is_leader, *name));
         let plan = |(_, (name, copy)): (bool, (&String, &Restorable))| {
             let (to, ssh) = (copy.version.clone(), self.ssh.get(name).cloned());
             let request = BinaryRestoreRequest { to, source: copy.into(), ssh, soak: self.soak, date: self.date };
@@ -247,6 +250,7 @@ impl GoingBack {
         nodes.into_iter().map(plan).collect()
     }
 
+    /// The plan that restores the data and the binary of one server from `copy`.
     pub(crate) fn data_plan(
         &self,
         node: &NodeFacts,

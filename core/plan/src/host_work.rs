@@ -76,7 +76,8 @@ impl HostWork {
             });
             if hooks.is_empty() { "empty".to_owned() } else { each.collect::<Vec<_>>().join(", ") }
         };
-        let (what, now) = (format!("the list of hooks on {node}"), hooks_of(facts, node, false));
+        let what = format!("the list of hooks on {node}");
+        let now = ordinary_hooks(facts, node);
         (now != self.hooks).then(|| Changed { what, was: list(&self.hooks), is: list(&now) })
     }
 
@@ -105,10 +106,11 @@ impl DrainRequest {
     }
 
     pub(crate) fn of_node(&self, node: &str) -> Drain {
+        // A node is not drained if no other node can take its pods.
         if self.open_nodes.as_ref().is_some_and(|open| open.iter().all(|other| other == node)) {
             return Drain { within: self.within, is_left_out: true, ..Drain::default() };
         }
-        Drain::foresee(self.within, self.pods.iter().find(|pods| pods.node == node))
+        Drain::predict(self.within, self.pods.iter().find(|pods| pods.node == node))
     }
 }
 
@@ -132,25 +134,38 @@ impl Plan {
         let kured = kured_of(facts);
         for plan in &mut self.nodes {
             let node = plan.node().to_owned();
-            let hooks = hooks_of(facts, &node, false);
+            let hooks = ordinary_hooks(facts, &node);
             let mut all = hooks.iter().chain(&plan.host.updates);
             if let Some((hook, why)) = all.find_map(|hook| Some((hook.name.clone(), hook.fault.clone()?))) {
                 return Err(Refusal::Hook { node, hook, why });
             }
-            let (kured, storage, drain) = (kured.clone(), storage.clone(), drain.map(|drain| drain.of_node(&node)));
+            let kured = kured.clone();
+            let storage = storage.clone();
+            let drain = drain.map(|drain| drain.of_node(&node));
             let kured_held = blockers_of(facts, BlockerKind::KuredLock).map(|it| it.says.clone()).collect();
             plan.host = HostWork { kured, kured_held, storage, hooks, drain, ..std::mem::take(&mut plan.host) };
             if plan.host.reboot.as_ref().is_some_and(|reboot| reboot.moves_dns) {
                 plan.host.drain.iter_mut().for_each(Drain::count_dns_as_moved);
             }
-            plan.host.steps().for_each(|(kind, deadline)| plan.add_step(kind, deadline));
+            for (kind, deadline) in plan.host.steps() {
+                plan.add_step(kind, deadline);
+            }
         }
         Ok(if self.nodes.iter().all(|plan| plan.host.is_empty()) { self } else { self.signed_again(date) })
     }
 }
 
-/// The hooks of a node that update the system, or the others.
-pub(crate) fn hooks_of(facts: &Facts, node: &str, updates: bool) -> Vec<HookFacts> {
+/// The hooks of a node that update the system's packages.
+pub(crate) fn update_hooks(facts: &Facts, node: &str) -> Vec<HookFacts> {
+    hooks_of(facts, node, true)
+}
+
+/// The other hooks of a node, which run before and after it is stopped.
+fn ordinary_hooks(facts: &Facts, node: &str) -> Vec<HookFacts> {
+    hooks_of(facts, node, false)
+}
+
+fn hooks_of(facts: &Facts, node: &str, updates: bool) -> Vec<HookFacts> {
     let hooks = facts.nodes.iter().filter(|it| it.name == node).flat_map(|it| &it.helper.hooks);
     hooks.filter(|hook| hook.updates == updates).cloned().collect()
 }

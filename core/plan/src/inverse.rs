@@ -1,4 +1,7 @@
 //! The rollback of a plan: which steps undo a run from each point.
+//!
+//! `SwapBack` restores only the previous binary, and `PutBack` also restores the rollback copy of the datastore. `Gate` runs the health
+//! checks.
 
 use belay_facts::{RollbackMode, Undo};
 use belay_steps::Asked;
@@ -50,23 +53,23 @@ impl NodePlan {
         };
         let mut steps = Vec::new();
         let node = self.node();
-        let forward = |kind| self.steps().find(|step| step.kind == kind);
+        let find_forward = |kind| self.steps().find(|step| step.kind == kind);
         for &kind in kinds {
             // A rollback step has the deadline of the step that it undoes or repeats.
-            let like = match kind {
+            let forward_step = match kind {
                 // Without data of its own, a node has no step `keep`.
-                SwapBack | PutBack => forward(StepKind::SaveRollbackCopy).or_else(|| forward(StepKind::Swap)),
+                SwapBack | PutBack => find_forward(StepKind::SaveRollbackCopy).or_else(|| find_forward(StepKind::Swap)),
                 // A run on a clone has no `commit`, and a drill has neither `start` nor `gate`.
-                Cleanup => forward(StepKind::Commit).or_else(|| forward(StepKind::Fence)),
-                Start => forward(Start).or_else(|| forward(StepKind::Crash)),
-                Gate => forward(Gate).or_else(|| forward(StepKind::Baseline)),
-                other => forward(other),
+                Cleanup => find_forward(StepKind::Commit).or_else(|| find_forward(StepKind::Fence)),
+                Start => find_forward(Start).or_else(|| find_forward(StepKind::Crash)),
+                Gate => find_forward(Gate).or_else(|| find_forward(StepKind::Baseline)),
+                other => find_forward(other),
             };
-            let Some(like) = like else { continue };
-            let mut step = Step::new(node, reached.prefix(), kind, like.deadline);
+            let Some(forward_step) = forward_step else { continue };
+            let mut step = Step::new(node, reached.prefix(), kind, forward_step.deadline);
             if kind == Gate {
-                step.gates = like.gates.iter().copied().filter(|gate| gate.is(Asked::Rollback)).collect();
-                step.not_asked = like.not_asked.clone();
+                step.gates = forward_step.gates.iter().copied().filter(|gate| gate.is(Asked::Rollback)).collect();
+                step.not_asked = forward_step.not_asked.clone();
             }
             steps.push(step);
         }
@@ -115,7 +118,8 @@ impl NodePlan {
     /// The step with this id, among the forward steps and those of every rollback.
     #[must_use]
     pub fn any_step(&self, id: &str) -> Option<Step> {
-        let back = || Reached::ALL.into_iter().flat_map(|reached| self.inverse(reached)).find(|step| step.id == id);
-        self.steps().find(|step| step.id == id).cloned().or_else(back)
+        let find_in_rollbacks =
+            || Reached::ALL.into_iter().flat_map(|reached| self.inverse(reached)).find(|step| step.id == id);
+        self.steps().find(|step| step.id == id).cloned().or_else(find_in_rollbacks)
     }
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 pub struct LastDrill {
     pub run: String,
     pub at: jiff::Timestamp,
+    /// Whether the drill passed.
     pub held: bool,
     /// How long the rollback took. `None` if it did not finish.
     pub took: Option<Span>,

@@ -11,12 +11,12 @@ pub(crate) const LEASE_MARGIN: Span = Span::seconds(30);
 /// acts while a coordinator is only waiting for a response. The length of a soak does not count, because the health checks have passed
 /// by then and the coordinator keeps polling the node.
 pub(crate) fn shortest_lease<'a>(steps: impl IntoIterator<Item = &'a Step>) -> Span {
-    let armed = steps.into_iter().skip_while(|step| step.kind != StepKind::ArmGuard);
+    let watched_steps = steps.into_iter().skip_while(|step| step.kind != StepKind::ArmGuard);
     let silence = |step: &Step| {
         let length = step.length.unwrap_or(Span::ZERO);
         Span::millis(step.deadline.as_millis().saturating_sub(length.as_millis()))
     };
-    armed.map(silence).max().unwrap_or(Span::ZERO) + LEASE_MARGIN
+    watched_steps.map(silence).max().unwrap_or(Span::ZERO) + LEASE_MARGIN
 }
 
 /// Sets the lease of `arm-guard`.

@@ -89,8 +89,8 @@ impl NodePlan {
     #[must_use]
     pub fn lint(&self) -> Vec<Lint> {
         let mut lints = Vec::new();
-        let safe = |c: char| c.is_ascii_alphanumeric() || c == '-';
-        if !self.id.chars().all(safe) || !self.id.ends_with(&format!("-{}", self.digest.short(4))) {
+        let is_safe = |c: char| c.is_ascii_alphanumeric() || c == '-';
+        if !self.id.chars().all(is_safe) || !self.id.ends_with(&format!("-{}", self.digest.short(4))) {
             lints.push(Lint::Id(self.id.clone()));
         }
         if self.steps().next().is_none() {
@@ -100,11 +100,11 @@ impl NodePlan {
             lints.push(Lint::RestoresNothing);
         }
         let same_minor = self.from.minor_name() == self.to.minor_name();
-        let fits = match self.way_back.class {
-            class if self.goal.is_on_clone() => class == RollbackMode::Keep,
-            class if self.goal == Goal::Reboot => {
+        let is_mode_valid = match self.way_back.class {
+            mode if self.goal.is_on_clone() => mode == RollbackMode::Keep,
+            mode if self.goal == Goal::Reboot => {
                 matches!(
-                    class,
+                    mode,
                     RollbackMode::Untouched | RollbackMode::Swap | RollbackMode::Member | RollbackMode::External
                 )
             }
@@ -118,14 +118,14 @@ impl NodePlan {
             RollbackMode::Untouched => self.goal == Goal::Backup,
             RollbackMode::Aside => self.goal == Goal::Restore,
         };
-        if !fits {
+        if !is_mode_valid {
             lints.push(Lint::WrongClass(self.way_back.class));
         }
-        let mut seen = BTreeSet::new();
+        let mut step_ids = BTreeSet::new();
         let mut expected = self.goal.steps(self.way_back.class, &self.wanted_steps());
         let node = &self.work.node;
         for step in self.steps() {
-            if !seen.insert(&step.id) {
+            if !step_ids.insert(&step.id) {
                 lints.push(Lint::RepeatedStep(step.id.clone()));
             }
             if step.node != *node {
@@ -140,8 +140,8 @@ impl NodePlan {
             if step.kind == StepKind::Soak && step.length.is_none_or(|length| length >= step.deadline) {
                 lints.push(Lint::SoakWithoutLength(step.id.clone()));
             }
-            let asks = matches!(step.kind, StepKind::Baseline | StepKind::Gate | StepKind::Soak);
-            if asks && step.gates.is_empty() {
+            let runs_health_checks = matches!(step.kind, StepKind::Baseline | StepKind::Gate | StepKind::Soak);
+            if runs_health_checks && step.gates.is_empty() {
                 lints.push(Lint::GateAsksNothing(step.id.clone()));
             }
         }
@@ -149,6 +149,7 @@ impl NodePlan {
         if expected.contains(&StepKind::ArmGuard) && !kinds.contains(&StepKind::ArmGuard) {
             lints.push(Lint::Unguarded { node: node.clone() });
         }
+        // Plans from earlier versions may lack the steps that were added since.
         expected.retain(|kind| !kind.declaration().applies.is_added || kinds.contains(kind));
         lints.extend(wrong_order(node, &expected, &kinds));
         let shortest = shortest_lease(self.steps());

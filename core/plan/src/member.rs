@@ -15,7 +15,7 @@ fn kind_of(node: &NodeFacts) -> Option<DatastoreKind> {
 }
 
 /// How many members the embedded etcd of this node has; 0 if it has none.
-pub(crate) fn members_with(node: &NodeFacts) -> usize {
+pub(crate) fn count_etcd_members(node: &NodeFacts) -> usize {
     node.datastore.as_ref().and_then(|datastore| datastore.etcd.as_ref()).map_or(0, |etcd| etcd.members.len())
 }
 
@@ -25,13 +25,13 @@ fn is_split(facts: &Facts) -> bool {
 }
 
 /// How many servers share the datastore of this node. 0 for an agent, 1 for a single server.
-pub(crate) fn servers_with(facts: &Facts, node: &NodeFacts) -> usize {
+pub(crate) fn count_servers_sharing_data(facts: &Facts, node: &NodeFacts) -> usize {
     let in_cluster = kube_nodes(facts).filter(|node| node.is_server()).count();
     match (node.role, kind_of(node)) {
         (NodeRole::Agent | NodeRole::None, _) => 0,
         (_, Some(DatastoreKind::Sqlite) | None) => 1,
-        (_, Some(DatastoreKind::Etcd)) if !is_split(facts) => members_with(node).max(1),
-        _ => members_with(node).max(in_cluster).max(1),
+        (_, Some(DatastoreKind::Etcd)) if !is_split(facts) => count_etcd_members(node).max(1),
+        _ => count_etcd_members(node).max(in_cluster).max(1),
     }
 }
 
@@ -40,19 +40,19 @@ pub(crate) fn keeps_api(facts: &Facts, node: &NodeFacts) -> bool {
     let has_other_api = kube_nodes(facts).any(|other| other.has_api() && other.ready && other.name != node.name);
     match kind_of(node) {
         Some(DatastoreKind::Sqlite) | None => false,
-        Some(DatastoreKind::Etcd) => members_with(node) > 2 && (has_other_api || !is_split(facts)),
+        Some(DatastoreKind::Etcd) => count_etcd_members(node) > 2 && (has_other_api || !is_split(facts)),
         Some(_) => has_other_api,
     }
 }
 
-/// The rollback mode of this node. `asked` applies to a single server. For one of several servers, it only says whether this is the
-/// last one with the old minor version of etcd.
-pub(crate) fn way_class(facts: &Facts, node: &NodeFacts, asked: RollbackMode) -> RollbackMode {
-    match servers_with(facts, node) {
+/// The rollback mode of this node. `requested_mode` applies to a single server. For one of several servers, it only says whether
+/// this is the last one with the old minor version of etcd.
+pub(crate) fn rollback_mode_of(facts: &Facts, node: &NodeFacts, requested_mode: RollbackMode) -> RollbackMode {
+    match count_servers_sharing_data(facts, node) {
         0 => RollbackMode::Swap,
         _ if kind_of(node).is_some_and(|kind| !kind.is_embedded()) => RollbackMode::External,
-        1 => asked,
-        _ if asked == RollbackMode::LastMember => asked,
+        1 => requested_mode,
+        _ if requested_mode == RollbackMode::LastMember => requested_mode,
         _ => RollbackMode::Member,
     }
 }
@@ -66,14 +66,14 @@ pub(crate) fn backup_steps(node: &NodeFacts) -> Vec<StepKind> {
 impl Measures {
     pub(crate) fn expect_of_member(&self, keeps_api: bool) -> Expect {
         let restart = Span::seconds(3) + self.last_start();
-        let alone = self.expect();
+        let of_single_server = self.expect();
         let api_gap = if keeps_api { Span::ZERO } else { whole_seconds(restart) };
-        Expect { api_gap, ..alone }
+        Expect { api_gap, ..of_single_server }
     }
 
     /// The rollback plan for a server with an external datastore. After a minor upgrade, the old version may be unable to read what the
     /// new one has stored (ADR 0009), so the plan also mentions the backup.
-    pub(crate) fn way_back_of_external(&self, node: &NodeFacts, from: &K3sVersion, to: &K3sVersion) -> RollbackPlan {
+    pub(crate) fn rollback_of_external(&self, node: &NodeFacts, from: &K3sVersion, to: &K3sVersion) -> RollbackPlan {
         let (data, restore) = match kind_of(node) {
             Some(DatastoreKind::External) => ("etcd on other servers", "run `belay restore` on one of them"),
             Some(DatastoreKind::ExternalEtcd) => ("an external etcd", "restore the snapshot manually"),
@@ -97,11 +97,11 @@ impl Measures {
         }
     }
 
-    pub(crate) fn way_back_of_member(&self, class: RollbackMode, servers: usize, parts: &[Part]) -> RollbackPlan {
+    pub(crate) fn rollback_of_member(&self, class: RollbackMode, servers: usize, parts: &[Part]) -> RollbackPlan {
         let etcd = parts.iter().find(|part| part.name == "etcd").and_then(Part::moved);
         let is_last = class == RollbackMode::LastMember;
-        let why = match etcd.filter(|_| is_last) {
-            Some((old, new)) => format!(
+        let why = match etcd {
+            Some((old, new)) if is_last => format!(
                 "the last of {servers} servers with etcd {old}: when it starts etcd {new}, the etcd data on all \
                  servers is migrated to {new}, and {old} can no longer start on it. Until then the binary can be \
                  rolled back"
@@ -111,8 +111,8 @@ impl Measures {
                  version. If it does, the etcd data on all servers is migrated when this server starts, and the old \
                  etcd can no longer start on it. Until then the binary can be rolled back"
             ),
-            None if servers == 1 => "other servers use its etcd, so only the binary is rolled back".to_owned(),
-            None => {
+            _ if servers == 1 => "other servers use its etcd, so only the binary is rolled back".to_owned(),
+            _ => {
                 format!("one of {servers} servers: the others have the same data, so only the binary is rolled back")
             }
         };

@@ -1,7 +1,7 @@
 //! The part of a plan for one node. `lint.rs` has its rules, and `inverse.rs` derives its rollback.
 
 use belay_checks::{Acceptance, Finding};
-use belay_facts::{BackupReason, Destination, Digest, Facts, K3sVersion, Span};
+use belay_facts::{BackupReason, Destination, Digest, Facts, K3sVersion, RollbackMode, Span};
 use belay_steps::Asked;
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +34,7 @@ pub struct NodePlan {
     /// What an upgrade or its rollback does to K3s' add-ons. `None` in other plans, and in those of early versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub add_ons: Option<AddOns>,
+    /// How the run rolls back. `way_back.class` is the rollback mode.
     pub way_back: RollbackPlan,
     /// In rollback mode `binary`: the node verifies the data first, and the rollback copy is restored only if the data has a problem.
     /// In plans from earlier versions, any failed health check causes it to be restored.
@@ -126,7 +127,9 @@ impl NodePlan {
     pub fn ensure_still_valid(&self, facts: &Facts, findings: &[Finding]) -> Result<(), PlanError> {
         let now = Preconditions::of(facts).ok_or(PlanError::Facts)?;
         let mut changed = self.preconditions.changed(&now);
-        changed.extend(self.host.changed_hooks(self.node(), facts).filter(|_| self.goal == Goal::Upgrade));
+        if self.goal == Goal::Upgrade {
+            changed.extend(self.host.changed_hooks(self.node(), facts));
+        }
         if !changed.is_empty() {
             return Err(PlanError::Stale(changed));
         }
@@ -149,9 +152,9 @@ impl NodePlan {
     /// Inserts an optional step at its place in the order.
     pub(crate) fn add_step(&mut self, kind: StepKind, deadline: Span) {
         let order = self.goal.steps(self.way_back.class, &[self.wanted_steps(), vec![kind]].concat());
-        let later: Vec<&StepKind> = order.iter().skip_while(|other| **other != kind).collect();
-        let place = self.work.steps.iter().take_while(|step| !later.contains(&&step.kind)).count();
-        self.work.steps.insert(place, Step::new(&self.work.node, "", kind, deadline));
+        let later_kinds: Vec<&StepKind> = order.iter().skip_while(|other| **other != kind).collect();
+        let index = self.work.steps.iter().take_while(|step| !later_kinds.contains(&&step.kind)).count();
+        self.work.steps.insert(index, Step::new(&self.work.node, "", kind, deadline));
     }
 
     /// Removes the baseline, and the health checks that compare with it.
@@ -165,7 +168,7 @@ impl NodePlan {
 
     /// Adds a health check to each step that runs it.
     pub(crate) fn add_gate(&mut self, gate: GateName) {
-        for step in self.work.steps.iter_mut().filter(|step| step.can_ask(gate)) {
+        for step in self.work.steps.iter_mut().filter(|step| step.can_run_check(gate)) {
             step.gates.push(gate);
             step.gates.sort();
         }
@@ -181,6 +184,11 @@ impl NodePlan {
     #[must_use]
     pub fn has_api(&self) -> bool {
         self.steps().any(|step| step.gates.contains(&GateName::Readyz))
+    }
+
+    /// Whether the node is a server. Every agent has the rollback mode `Swap`, and no server has it.
+    pub(crate) fn is_server(&self) -> bool {
+        self.way_back.class != RollbackMode::Swap
     }
 
     /// Whether the node is a server with only etcd.

@@ -1,3 +1,5 @@
+//! Compares the versions of the components in two K3s releases. A component *moves* if its minor version changes.
+
 use belay_facts::{EtcdFacts, Facts};
 
 /// A component of K3s that writes to disk, with its minor version in the old and the new release. A version is `None` if it cannot be

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use belay_facts::{Destination, Digest, K3sVersion};
 use serde::{Deserialize, Serialize};
 
-use crate::{CLUSTER_FORMAT, FORMAT, Goal, Lint, NodePlan, Refusal, RollbackMode};
+use crate::{CLUSTER_FORMAT, FORMAT, Goal, Lint, NodePlan, Refusal};
 
 /// What a run does on each node of a cluster, and in which order. It is immutable, like a [`NodePlan`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,7 +89,8 @@ impl Plan {
         without: Vec<String>,
         date: jiff::civil::Date,
     ) -> Result<Self, Refusal> {
-        let (belay, id) = (CLUSTER_FORMAT.to_owned(), String::new());
+        let belay = CLUSTER_FORMAT.to_owned();
+        let id = String::new();
         let server = servers.first().cloned().ok_or(Refusal::Facts)?;
         let servers = if servers.len() > 1 { servers } else { Vec::new() };
         Ok(Self { belay, id, to, server, servers, order, nodes, without, digest: Digest::of(b"") }.signed(date))
@@ -98,7 +99,8 @@ impl Plan {
     /// The plan for a cluster that has one node, or in which the run touches only one.
     #[must_use]
     pub fn of_one(node: NodePlan) -> Self {
-        let (name, nodes) = (node.work.group.clone(), vec![node.work.node.clone()]);
+        let name = node.work.group.clone();
+        let nodes = vec![node.work.node.clone()];
         Self {
             belay: node.belay.clone(),
             id: node.id.clone(),
@@ -150,8 +152,8 @@ impl Plan {
             lints.push(ClusterLint::Id(self.id.clone()));
         }
         for plan in &self.nodes {
-            let own = plan.lint().into_iter().filter(|lint| !matches!(lint, Lint::Id(_)));
-            lints.extend(own.map(|lint| ClusterLint::Node(plan.node().to_owned(), lint)));
+            let node_lints = plan.lint().into_iter().filter(|lint| !matches!(lint, Lint::Id(_)));
+            lints.extend(node_lints.map(|lint| ClusterLint::Node(plan.node().to_owned(), lint)));
             let same_cluster = self.nodes.first().is_some_and(|first| first.cluster == plan.cluster);
             // Nodes that are rolled back may have had different versions, and those that reboot keep theirs.
             let same_version = plan.to == self.to || matches!(plan.goal, Goal::Restore | Goal::Reboot);
@@ -165,22 +167,24 @@ impl Plan {
         if named != planned || ordered.len() != self.nodes.len() {
             lints.push(ClusterLint::Order);
         }
-        let is_server = |node: &str| self.node(node).is_some_and(|plan| plan.way_back.class != RollbackMode::Swap);
+        let is_server = |node: &str| self.node(node).is_some_and(NodePlan::is_server);
         // Servers that are restored together go first, because in their current state they may not respond to any agent.
-        let together = |node: &str| self.node(node).is_some_and(NodePlan::is_restored_together);
+        let is_restored_together = |node: &str| self.node(node).is_some_and(NodePlan::is_restored_together);
         // A server gets a newer version before its agents, and an older one after them.
-        let goes_back = !ordered.iter().any(|node| together(node))
+        let is_downgrade = !ordered.iter().any(|node| is_restored_together(node))
             && self.nodes.iter().any(|plan| is_server(plan.node()) && plan.to < plan.from);
-        let newer = ordered.iter().enumerate().find(|(place, node)| {
-            let (before, after) = ordered.split_at(*place);
-            let others = if goes_back { before } else { after };
+        let newer_agent = ordered.iter().enumerate().find(|(index, node)| {
+            let (before, after) = ordered.split_at(*index);
+            let wrong_side = if is_downgrade { before } else { after };
             let keeps_version = self.node(node).is_some_and(|plan| plan.goal == Goal::Reboot);
-            !is_server(node) && !keeps_version && others.iter().any(|other| is_server(other))
+            !is_server(node) && !keeps_version && wrong_side.iter().any(|other| is_server(other))
         });
-        lints.extend(newer.map(|(_, node)| ClusterLint::NewerAgent((*node).to_owned())));
+        lints.extend(newer_agent.map(|(_, node)| ClusterLint::NewerAgent((*node).to_owned())));
         for group in &self.order {
-            let alone = |node: &String| is_server(node) && !together(node);
-            if group.at_once == 0 || (group.at_once > 1 || group.overlaps) && group.nodes.iter().any(alone) {
+            let must_be_stopped_alone = |node: &String| is_server(node) && !is_restored_together(node);
+            if group.at_once == 0
+                || (group.at_once > 1 || group.overlaps) && group.nodes.iter().any(must_be_stopped_alone)
+            {
                 lints.push(ClusterLint::ServersAtOnce(group.name.clone()));
             }
         }

@@ -10,7 +10,7 @@ use belay_facts::{BackupReason, Destination, Facts, K3sVersion, NodeFacts, NodeR
 
 use crate::draft::{Draft, only_node};
 use crate::measures::{Measures, whole_seconds};
-use crate::member::{backup_steps, keeps_api, members_with, servers_with, way_class};
+use crate::member::{backup_steps, count_etcd_members, count_servers_sharing_data, keeps_api, rollback_mode_of};
 use crate::refusal::{Refusal, ensure_clone_can_start};
 use crate::{
     AddOns, ApplicationCheck, Artifact, Expect, GateName, Goal, Mebibytes, NodePlan, Part, Preconditions, RollbackMode,
@@ -62,14 +62,19 @@ pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Resul
         Refusal::Artifact { tag: request.to.clone(), arch: node.arch.clone(), node: node.name.clone() }
     })?;
     let measures = Measures::of(node, artifact.size, request.soak);
-    let (class, backups) = (way_class(facts, node, request.class), backup_steps(node));
-    let backup_to = request.backup_to.clone().filter(|_| !backups.is_empty());
-    let (mut gates, not_asked) = askable_gates(facts);
+    let mode = rollback_mode_of(facts, node, request.class);
+    let backups = backup_steps(node);
+    let backup_to = if backups.is_empty() { None } else { request.backup_to.clone() };
+    let (mut gates, skipped_gates) = askable_gates(facts);
     let add_ons =
         request.add_ons.get(&node.name).map(|it| AddOns { charts_may_fail: request.charts_may_fail, ..it.clone() });
-    gates.retain(|gate| *gate != GateName::Charts || !request.charts_may_fail || add_ons.is_some());
+    // Only `add_ons` can record that charts may fail. Without it, the check is left out.
+    if request.charts_may_fail && add_ons.is_none() {
+        gates.retain(|gate| *gate != GateName::Charts);
+    }
     gates.push(GateName::Posture);
-    if !request.own_checks.0.is_empty() {
+    let (application_checks, _skipped) = &request.own_checks;
+    if !application_checks.is_empty() {
         gates.push(GateName::Checks);
     }
     if node.has_api() {
@@ -79,8 +84,8 @@ pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Resul
         gates.push(GateName::AddOns);
     }
     gates.sort();
-    let copies = backup_to.as_ref().map(|_| StepKind::CopyBackup);
-    let wanted: Vec<StepKind> = add_ons.iter().flat_map(AddOns::steps).chain(backups).chain(copies).collect();
+    let copy_step = backup_to.as_ref().map(|_| StepKind::CopyBackup);
+    let wanted: Vec<StepKind> = add_ons.iter().flat_map(AddOns::steps).chain(backups).chain(copy_step).collect();
     let draft = Draft {
         goal: Goal::Upgrade,
         add_ons,
@@ -88,21 +93,21 @@ pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Resul
         to: request.to.clone(),
         artifacts: vec![artifact.clone()],
         restore: None,
-        way_back: match class {
-            RollbackMode::Swap => measures.way_back_of_agent(),
-            RollbackMode::External => measures.way_back_of_external(node, &from, &request.to),
-            class if class.is_of_member() => measures.way_back_of_member(class, members_with(node), &request.parts),
-            _ => measures.way_back(facts, &from, request, node)?,
+        way_back: match mode {
+            RollbackMode::Swap => measures.rollback_of_agent(),
+            RollbackMode::External => measures.rollback_of_external(node, &from, &request.to),
+            mode if mode.is_of_member() => measures.rollback_of_member(mode, count_etcd_members(node), &request.parts),
+            _ => measures.rollback_of_single_server(facts, &from, request, node)?,
         },
-        expect: match class {
+        expect: match mode {
             RollbackMode::Swap => measures.expect_of_agent(),
-            class if class.is_of_member() => measures.expect_of_member(keeps_api(facts, node)),
+            mode if mode.is_of_member() => measures.expect_of_member(keeps_api(facts, node)),
             _ => measures.expect(),
         },
         accepted: request.accepted.clone(),
         own_checks: request.own_checks.clone(),
         group: "canary",
-        steps: measures.steps(&node.name, (Goal::Upgrade, class), (&gates, &not_asked), &wanted),
+        steps: measures.steps(&node.name, (Goal::Upgrade, mode), (&gates, &skipped_gates), &wanted),
         backup_to,
         boot_backup: false,
     };
@@ -138,14 +143,19 @@ pub fn backup_plan(facts: &Facts, request: BackupRequest) -> Result<NodePlan, Re
     if boots {
         ensure_clone_can_start(node)?;
     }
-    let binary = node.binary.as_ref().map_or(0, |binary| binary.size);
-    let measures = Measures::of(node, binary, Span::ZERO);
-    let written = (binary + measures.0.datastore).saturating_mul(3);
-    let clone = binary.saturating_mul(4) + measures.0.datastore.saturating_mul(2);
-    let boot = if boots { measures.last_start() + Measures::usual_write_time(clone) } else { Span::ZERO };
-    let duration = Measures::usual_write_time(written) + Span::seconds(3) + boot;
-    let wanted = [(backup_to.is_some(), StepKind::CopyBackup), (boots, StepKind::BootBackup)];
-    let wanted: Vec<StepKind> = wanted.into_iter().filter(|(is_wanted, _)| *is_wanted).map(|(_, kind)| kind).collect();
+    let binary_size = node.binary.as_ref().map_or(0, |binary| binary.size);
+    let measures = Measures::of(node, binary_size, Span::ZERO);
+    let written_bytes = (binary_size + measures.sizes.datastore).saturating_mul(3);
+    let clone_bytes = binary_size.saturating_mul(4) + measures.sizes.datastore.saturating_mul(2);
+    let boot_time = if boots { measures.last_start() + Measures::usual_write_time(clone_bytes) } else { Span::ZERO };
+    let duration = Measures::usual_write_time(written_bytes) + Span::seconds(3) + boot_time;
+    let mut wanted = Vec::new();
+    if backup_to.is_some() {
+        wanted.push(StepKind::CopyBackup);
+    }
+    if boots {
+        wanted.push(StepKind::BootBackup);
+    }
     let draft = Draft {
         goal: Goal::Backup,
         add_ons: None,
@@ -163,7 +173,7 @@ pub fn backup_plan(facts: &Facts, request: BackupRequest) -> Result<NodePlan, Re
         expect: Expect {
             api_gap: Span::ZERO,
             duration: whole_seconds(duration),
-            disk: Mebibytes::of_bytes(measures.size_of_backup() + if boots { clone } else { 0 }),
+            disk: Mebibytes::of_bytes(measures.size_of_backup() + if boots { clone_bytes } else { 0 }),
         },
         group: "backup",
         steps: (Goal::Backup.steps(RollbackMode::Untouched, &wanted).into_iter())
@@ -183,7 +193,7 @@ pub fn backup_plan(facts: &Facts, request: BackupRequest) -> Result<NodePlan, Re
 pub(crate) fn askable_gates(facts: &Facts) -> (Vec<GateName>, Vec<GateName>) {
     let cluster = facts.cluster.as_ref();
     let is_agent = facts.nodes.iter().all(|node| node.role == NodeRole::Agent);
-    let has_peers = facts.nodes.iter().any(|node| servers_with(facts, node) > 1);
+    let has_peers = facts.nodes.iter().any(|node| count_servers_sharing_data(facts, node) > 1);
     let has_only_etcd = facts.nodes.iter().any(NodeFacts::has_only_etcd);
     // A single server has no peers to check.
     let gates = GateName::ALL.into_iter().filter(|gate| match gate {

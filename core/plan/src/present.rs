@@ -10,7 +10,7 @@ use crate::{NodePreconditions, Refusal};
 
 /// Why the current state can be neither backed up nor rolled back to; `None` if it can.
 #[must_use]
-pub fn why_unreadable(node: &NodeFacts, found: &Restorable) -> Option<String> {
+pub fn why_unreadable(node: &NodeFacts, copy: &Restorable) -> Option<String> {
     if node.unit.is_none() || node.role != NodeRole::Server {
         return Some("there is no K3s server on this machine".to_owned());
     }
@@ -20,14 +20,15 @@ pub fn why_unreadable(node: &NodeFacts, found: &Restorable) -> Option<String> {
     if node.helper.half_exchanged {
         return Some("a run was abandoned while it was replacing `server/`".to_owned());
     }
-    if node.datastore.as_ref().is_some_and(|datastore| !takes_part(node, datastore.exact_kind(), found.datastore)) {
+    if node.datastore.as_ref().is_some_and(|datastore| !can_restore_kind(node, datastore.exact_kind(), copy.datastore))
+    {
         return Some("the current datastore type differs from the one in the backup".to_owned());
     }
     datastore_damage(node).map(|damage| format!("the current datastore {damage}"))
 }
 
 /// Whether a server with the `present` kind of datastore can take part in the restore of the `earlier` kind.
-pub(crate) fn takes_part(node: &NodeFacts, present: DatastoreKind, earlier: DatastoreKind) -> bool {
+pub(crate) fn can_restore_kind(node: &NodeFacts, present: DatastoreKind, earlier: DatastoreKind) -> bool {
     present == earlier || node.has_only_control_plane() && earlier == DatastoreKind::Etcd
 }
 
@@ -47,13 +48,13 @@ pub(crate) fn ensure_database_takes(node: &NodeFacts, copy: &Restorable) -> Resu
         }
         Some(external) => {
             // A database that responds can be restored even if it has a problem, such as a lost table.
-            let silent = external.problem.clone().filter(|_| external.version.is_none());
-            let lacks =
+            let connection_problem = if external.version.is_none() { external.problem.clone() } else { None };
+            let missing_permissions =
                 (!external.lacks.is_empty()).then(|| format!("the database user lacks {}", external.lacks.join(", ")));
             let is_used_up = external.ids_left.is_some_and(|left| left < 2 * REVISION_MARGIN);
-            let used_up = is_used_up
+            let no_row_ids = is_used_up
                 .then(|| "it has almost run out of row ids; start K3s once with KINE_SCHEMA_MIGRATION=1".to_owned());
-            let why = external.missing_client.clone().or(silent).or(lacks).or(used_up);
+            let why = external.missing_client.clone().or(connection_problem).or(missing_permissions).or(no_row_ids);
             why.map_or(Ok(()), |why| Err(Refusal::Database { node: name, address: external.address.clone(), why }))
         }
     }
@@ -81,19 +82,19 @@ pub fn datastore_damage(node: &NodeFacts) -> Option<String> {
 
 /// The K3s installation to which the earlier state belongs, as the preconditions of a plan.
 #[must_use]
-pub fn earlier_node(found: &Restorable) -> Option<NodePreconditions> {
-    let node = found.of.as_deref()?;
+pub fn earlier_node(copy: &Restorable) -> Option<NodePreconditions> {
+    let node = copy.of.as_deref()?;
     Some(NodePreconditions {
         name: String::new(),
-        version: found.version.clone(),
+        version: copy.version.clone(),
         binary: node.binary.clone(),
-        binary_digest: found.binary_digest,
+        binary_digest: copy.binary_digest,
         unit: node.unit.clone(),
         unit_digest: Digest::of(b""),
         timeout_stop: if node.timeout_stop == Span::ZERO { Span::seconds(90) } else { node.timeout_stop },
         config_digest: None,
         data_dir: node.data_dir.clone(),
-        datastore: found.datastore,
+        datastore: copy.datastore,
         database: node.database.clone(),
     })
 }
@@ -106,16 +107,19 @@ pub fn with_earlier_cluster(mut facts: Facts, earlier: &Earlier, facts_then: Opt
     let same_machine = facts.asked_node().is_some_and(|node| node.unit.is_some());
     let mut cluster = match (facts.cluster.take(), facts_then.and_then(|then| then.cluster)) {
         (Some(now), Some(then)) => fill_unread(now, then, &facts.unread),
-        (now, then) => now.or(then.filter(|_| same_machine)).unwrap_or_default(),
+        (Some(now), None) => now,
+        (None, Some(then)) if same_machine => then,
+        (None, _) => ClusterFacts::default(),
     };
     if !earlier.cluster.is_empty() {
         cluster.id.clone_from(&earlier.cluster);
     }
     cluster.ca = Digest::of(earlier.credentials.server_ca.as_bytes());
-    let now = std::mem::take(&mut cluster.nodes);
+    let current_nodes = std::mem::take(&mut cluster.nodes);
     let unknown = |name: &String| KubeNode { name: name.clone(), ..KubeNode::default() };
-    let then = |name: &String| now.iter().find(|node| node.name == *name).cloned().unwrap_or_else(|| unknown(name));
-    cluster.nodes = earlier.nodes.iter().map(then).collect();
+    let find_node =
+        |name: &String| current_nodes.iter().find(|node| node.name == *name).cloned().unwrap_or_else(|| unknown(name));
+    cluster.nodes = earlier.nodes.iter().map(find_node).collect();
     facts.cluster = Some(cluster);
     forget_etcd_cluster(&mut facts);
     facts
@@ -151,25 +155,31 @@ pub(crate) fn ensure_same_name_and_addresses(node: &NodeFacts, earlier: &Earlier
 
 /// Fails if the node is known to lack this address. `by` says what requires it: `etcd`, or the setting that names the address.
 pub(crate) fn ensure_address(node: &NodeFacts, address: &String, by: &str) -> Result<(), Refusal> {
-    let own = node.around.as_ref().and_then(|around| around.addresses.clone());
+    let node_addresses = node.around.as_ref().and_then(|around| around.addresses.clone());
     // The facts leave out the addresses that every machine has.
     let is_loopback = address.parse::<core::net::IpAddr>().is_ok_and(|it| it.is_loopback());
-    let Some(own) = own.filter(|own| !is_loopback && !own.contains(address)) else { return Ok(()) };
+    let Some(node_addresses) =
+        node_addresses.filter(|node_addresses| !is_loopback && !node_addresses.contains(address))
+    else {
+        return Ok(());
+    };
     let why = match by {
         "etcd" => "its etcd member is registered at this address".to_owned(),
         flag => format!("`{flag}` in its configuration specifies this address"),
     };
-    Err(Refusal::OtherAddress { node: node.name.clone(), own, needs: address.clone(), why })
+    Err(Refusal::OtherAddress { node: node.name.clone(), own: node_addresses, needs: address.clone(), why })
 }
 
 /// A note if this machine has none of the addresses under which agents and users reach the server.
 pub(crate) fn changed_address_note(node: &NodeFacts, earlier: &Earlier) -> Option<String> {
-    let own = node.around.as_ref()?.addresses.as_ref()?;
-    let lost = earlier.addresses.iter().all(|address| !own.contains(address));
-    let address = earlier.addresses.first().filter(|_| lost)?;
+    let node_addresses = node.around.as_ref()?.addresses.as_ref()?;
+    if earlier.addresses.iter().any(|address| node_addresses.contains(address)) {
+        return None;
+    }
+    let address = earlier.addresses.first()?;
     Some(format!(
         "agents and kubeconfigs reach this server at {address}, but this machine has {}. Assign it that address, or \
          update them",
-        own.join(", ")
+        node_addresses.join(", ")
     ))
 }

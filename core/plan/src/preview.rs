@@ -86,13 +86,17 @@ impl Preview {
             (None, _) => (WorkloadSource::Nobody, Vec::new()),
         };
         let restarted = request.plan.and_then(|plan| plan.restarts.as_ref());
-        for one in workloads.iter_mut().filter(|it| restarted.is_some_and(|all| all.workloads.contains(&it.workload))) {
+        for preview in
+            workloads.iter_mut().filter(|it| restarted.is_some_and(|all| all.workloads.contains(&it.workload)))
+        {
             let why = "Belay replaces a pod to verify that it starts, and the old pod serves meanwhile";
-            (one.fate, one.why) = (Fate::Restarts, Some(why.to_owned()));
+            preview.fate = Fate::Restarts;
+            preview.why = Some(why.to_owned());
         }
         let drain = request.plan.and_then(|plan| plan.host.drain.as_ref());
         for moved in workloads.iter_mut().filter(|it| drain.is_some_and(|drain| drain.moves.contains(&it.workload))) {
-            (moved.fate, moved.why) = (Fate::Moves, Some("the drain evicts its pods".to_owned()));
+            moved.fate = Fate::Moves;
+            moved.why = Some("the drain evicts its pods".to_owned());
         }
         workloads.sort_by(|a, b| b.fate.cmp(&a.fate).then_with(|| a.workload.cmp(&b.workload)));
         let unknown = unknown_effects(facts, node, (&from, to), &workloads);
@@ -133,12 +137,12 @@ fn unknown_effects(
         )),
         (None, _) => unknown.push(format!("what runs on {name}: its pods could not be read from the API")),
     }
-    let maybe_alone: Vec<&str> = (workloads.iter())
-        .filter(|one| one.elsewhere.is_none() && one.may_have_replicas())
-        .map(|one| one.workload.as_str())
+    let with_unknown_replicas: Vec<&str> = (workloads.iter())
+        .filter(|preview| preview.elsewhere.is_none() && preview.may_have_replicas())
+        .map(|preview| preview.workload.as_str())
         .collect();
-    if !only_node && !maybe_alone.is_empty() {
-        unknown.push(format!("whether another node runs a replica of {}", maybe_alone.join(", ")));
+    if !only_node && !with_unknown_replicas.is_empty() {
+        unknown.push(format!("whether another node runs a replica of {}", with_unknown_replicas.join(", ")));
     }
     if !only_node && workloads.iter().any(WorkloadPreview::would_move) {
         unknown.push(

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::absence::{Absence, RebootSurvey, database_on};
 use crate::cluster_planner::leads_etcd;
 use crate::draft::{Draft, only_node};
-use crate::host_work::hooks_of;
+use crate::host_work::update_hooks;
 use crate::measures::Measures;
-use crate::member::{backup_steps, keeps_api, way_class};
+use crate::member::{backup_steps, keeps_api, rollback_mode_of};
 use crate::planner::askable_gates;
 use crate::{
     ApplicationCheck, DrainRequest, Expect, GateName, Goal, Group, Mebibytes, NodePlan, Plan, Preconditions, Refusal,
@@ -90,10 +90,10 @@ pub fn plan_reboot(facts: &Facts, request: &RebootRequest, drain: Option<&DrainR
 
 fn plan_nodes(facts: &Facts, request: &RebootRequest, drain: Option<&DrainRequest>) -> Result<Plan, Refusal> {
     let nodes = request.nodes(facts);
-    let lacks_hook = |node: &&&NodeFacts| request.update && hooks_of(facts, &node.name, true).is_empty();
-    let lacking: Vec<String> = nodes.iter().filter(lacks_hook).map(|node| node.name.clone()).collect();
-    if !lacking.is_empty() {
-        return Err(Refusal::NoUpdateHook(lacking));
+    let lacks_hook = |node: &&&NodeFacts| request.update && update_hooks(facts, &node.name).is_empty();
+    let nodes_without_hook: Vec<String> = nodes.iter().filter(lacks_hook).map(|node| node.name.clone()).collect();
+    if !nodes_without_hook.is_empty() {
+        return Err(Refusal::NoUpdateHook(nodes_without_hook));
     }
     let of_node = |node: &&NodeFacts| {
         let moves_dns = can_move_dns(facts, &node.name);
@@ -109,6 +109,7 @@ fn plan_nodes(facts: &Facts, request: &RebootRequest, drain: Option<&DrainReques
     let plans = nodes.iter().map(of_node).collect::<Result<Vec<NodePlan>, Refusal>>()?;
     let to = match plans.as_slice() {
         [] => return Err(Refusal::NobodyAsks),
+        // Only a single server with its own datastore has this mode.
         [only] if only.way_back.class == RollbackMode::Untouched => return Ok(Plan::of_one(only.clone())),
         [first, ..] => first.to.clone(),
     };
@@ -142,24 +143,33 @@ fn plan_node(facts: &Facts, request: &RebootRequest, reboot: Reboot, has_databas
     if node.unit.as_ref().is_some_and(|unit| !unit.enabled) {
         return Err(Refusal::NotEnabled { node: node.name.clone(), unit: touched.unit.clone() });
     }
-    let (class, ssh) = (way_class(facts, node, RollbackMode::Untouched), request.ssh.get(&node.name).cloned());
-    let (mut gates, mut not_asked) = askable_gates(facts);
+    let class = rollback_mode_of(facts, node, RollbackMode::Untouched);
+    let is_agent = class == RollbackMode::Swap;
+    let ssh = request.ssh.get(&node.name).cloned();
+    let (mut gates, mut skipped_gates) = askable_gates(facts);
     // A reboot changes no chart. After its own machine has rebooted, Belay may lack the user's SSH agent, and so cannot check the other
     // servers.
-    let is_asked = |gate: &GateName| *gate != GateName::Charts && (*gate != GateName::Peers || ssh.is_some());
-    gates.retain(is_asked);
-    not_asked.retain(is_asked);
-    gates.extend((!request.own_checks.0.is_empty()).then_some(GateName::Checks));
+    let is_relevant = |gate: &GateName| *gate != GateName::Charts && (*gate != GateName::Peers || ssh.is_some());
+    gates.retain(is_relevant);
+    skipped_gates.retain(is_relevant);
+    let (application_checks, _skipped) = &request.own_checks;
+    if !application_checks.is_empty() {
+        gates.push(GateName::Checks);
+    }
     gates.sort();
     let measures = Measures::of(node, node.binary.as_ref().map_or(0, |binary| binary.size), request.soak);
     let mut wanted = backup_steps(node);
     let backs_up = !wanted.is_empty();
-    let backup_to = request.backup_to.clone().filter(|_| backs_up);
-    wanted.extend(backup_to.as_ref().map(|_| StepKind::CopyBackup));
-    let mut steps = measures.steps(&node.name, (Goal::Reboot, class), (&gates, &not_asked), &wanted);
-    steps.iter_mut().filter(|step| step.kind == StepKind::Gate).for_each(|step| step.deadline = GATE_PATIENCE);
-    let usual = if class == RollbackMode::Swap { measures.expect_of_agent() } else { measures.expect() };
-    let is_the_api = has_database || class != RollbackMode::Swap && !keeps_api(facts, node);
+    let backup_to = if backs_up { request.backup_to.clone() } else { None };
+    if backup_to.is_some() {
+        wanted.push(StepKind::CopyBackup);
+    }
+    let mut steps = measures.steps(&node.name, (Goal::Reboot, class), (&gates, &skipped_gates), &wanted);
+    for step in steps.iter_mut().filter(|step| step.kind == StepKind::Gate) {
+        step.deadline = GATE_PATIENCE;
+    }
+    let usual = if is_agent { measures.expect_of_agent() } else { measures.expect() };
+    let causes_api_downtime = has_database || !is_agent && !keeps_api(facts, node);
     let undoable = if request.update { "a system update or a reboot" } else { "a reboot" };
     let draft = Draft {
         goal: Goal::Reboot,
@@ -178,7 +188,7 @@ fn plan_node(facts: &Facts, request: &RebootRequest, reboot: Reboot, has_databas
             loses: "the pods on a node are down until it is up again".to_owned(),
         },
         expect: Expect {
-            api_gap: if is_the_api { usual.api_gap + USUAL_BOOT } else { Span::ZERO },
+            api_gap: if causes_api_downtime { usual.api_gap + USUAL_BOOT } else { Span::ZERO },
             duration: usual.duration + USUAL_BOOT,
             disk: Mebibytes::of_bytes(if backs_up { measures.size_of_backup() } else { 0 }),
         },
@@ -190,8 +200,9 @@ fn plan_node(facts: &Facts, request: &RebootRequest, reboot: Reboot, has_databas
         steps,
     };
 
-    let updates = if request.update { hooks_of(facts, &node.name, true) } else { Vec::new() };
+    let updates = if request.update { update_hooks(facts, &node.name) } else { Vec::new() };
     let mut plan = draft.into_plan(facts, preconditions, request.date)?;
-    (plan.host.reboot, plan.host.updates) = (Some(reboot), updates);
+    plan.host.reboot = Some(reboot);
+    plan.host.updates = updates;
     Ok(plan)
 }

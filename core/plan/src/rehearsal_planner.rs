@@ -1,4 +1,5 @@
-//! Makes the plans of rehearsals and drills. Their one node is a clone of a server.
+//! Makes the plans of rehearsals and drills. Their one node is a *clone*: an isolated copy of a server, without network or pods.
+//! A rehearsal tests an upgrade and its rollback there, and a drill tests only the rollback.
 
 use belay_facts::{Destination, Facts, K3sVersion, Span};
 
@@ -65,7 +66,8 @@ pub fn rehearsal_plan(facts: &Facts, request: RehearsalRequest) -> Result<(NodeP
     };
     let steps =
         goal.steps(RollbackMode::Keep, if stays { &[StepKind::Stay] } else { &[] }).into_iter().map(step).collect();
-    let (upgrade, restart) = (measures.expect(), whole_seconds(measures.api_gap_without_pre_copy()));
+    let upgrade = measures.expect();
+    let restart = whole_seconds(measures.api_gap_without_pre_copy());
     let draft = Draft {
         add_ons: None,
         goal,

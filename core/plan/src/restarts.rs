@@ -1,4 +1,6 @@
 //! Which workloads an upgrade copies or restarts to verify that they start on the new version, and at which servers (ADR 0049).
+//!
+//! A *copy* is an additional pod that Belay starts and deletes again. A *restart* replaces one of the running pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,7 +61,10 @@ impl RestartChoice {
         }
         words.remove("operators");
         let is_name = |it: &str| !it.is_empty() && it.chars().all(|c| c.is_ascii_alphanumeric() || ".-".contains(c));
-        match words.iter().find(|it| !it.split_once('/').is_some_and(|(space, name)| is_name(space) && is_name(name))) {
+        match words
+            .iter()
+            .find(|it| !it.split_once('/').is_some_and(|(namespace, name)| is_name(namespace) && is_name(name)))
+        {
             Some(wrong) => {
                 Err(format!("`{}` is not valid; {CHOICES}", wrong.escape_debug().take(80).collect::<String>()))
             }
@@ -116,7 +121,12 @@ impl Restarts {
             _ => it.obstacle.clone(),
         };
         let obstacles = candidates.iter().filter_map(|it| Some((it.workload.clone(), obstacle(it)?)));
-        let skipped = obstacles.filter(|(workload, _)| chosen.remove(workload)).collect();
+        let mut skipped = BTreeMap::new();
+        for (workload, why) in obstacles {
+            if chosen.remove(&workload) {
+                skipped.insert(workload, why);
+            }
+        }
         Ok(Self { skipped, workloads: chosen.into_iter().collect(), last_server: String::new(), copies })
     }
 
@@ -147,9 +157,10 @@ impl Plan {
     ) -> Result<Self, Refusal> {
         let servers: Vec<String> = self.api_servers().map(|server| server.node().to_owned()).collect();
         let is_minor = self.api_servers().any(|server| server.from.minor != server.to.minor);
-        let (Some(first), Some(last), true) = (servers.first(), servers.last(), choice.restarts(is_minor)) else {
+        if !choice.restarts(is_minor) {
             return Ok(self);
-        };
+        }
+        let (Some(first), Some(last)) = (servers.first(), servers.last()) else { return Ok(self) };
         let restarts = Restarts::choose(facts.cluster.as_ref().ok_or(Refusal::Facts)?, choice)?;
         if restarts.workloads.is_empty() && restarts.skipped.is_empty() {
             return Ok(self);
@@ -163,12 +174,12 @@ impl Plan {
             plan.add_gate(GateName::Operators);
             // The restarts on the new version overlap with the soak.
             let soak: Span = plan.steps().filter_map(|step| step.length).sum();
-            let mut more = restarts.usual_time().as_seconds().saturating_sub(soak.as_seconds());
+            let mut extra_seconds = restarts.usual_time().as_seconds().saturating_sub(soak.as_seconds());
             if plan.node() == first {
                 plan.add_step(StepKind::RestartOperators, RESTARTS_TIME);
-                more += restarts.usual_time().as_seconds();
+                extra_seconds += restarts.usual_time().as_seconds();
             }
-            plan.expect.duration = plan.expect.duration + Span::seconds(more);
+            plan.expect.duration = plan.expect.duration + Span::seconds(extra_seconds);
         }
         Ok(self.signed_again(date))
     }

@@ -6,9 +6,9 @@ use belay_steps::MultiServerRestore;
 
 use crate::draft::{Draft, only_node};
 use crate::measures::{Measures, USUAL_GATES_TIME, whole_seconds};
-use crate::member::{backup_steps, keeps_api, members_with, way_class};
+use crate::member::{backup_steps, count_etcd_members, keeps_api, rollback_mode_of};
 use crate::planner::askable_gates;
-use crate::present::takes_part;
+use crate::present::can_restore_kind;
 use crate::{
     Artifact, GateName, Goal, NodePlan, NodePreconditions, Preconditions, Refusal, RestoreSource, RollbackPlan,
     StepKind,
@@ -59,33 +59,41 @@ pub fn restore_plan(facts: &Facts, request: RestoreRequest) -> Result<NodePlan, 
         None => Preconditions::of(facts).ok_or(Refusal::Facts)?,
     };
     let (node, touched) = only_node(facts, &preconditions)?;
-    if !takes_part(node, touched.datastore, datastore) {
+    if !can_restore_kind(node, touched.datastore, datastore) {
         return Err(Refusal::Datastore { node: node.name.clone(), what: source.what, run: source.run });
     }
     let measures = Measures::of(node, source.binary_size, soak);
-    let (mut gates, mut not_asked) = askable_gates(facts);
+    let (mut gates, mut skipped_gates) = askable_gates(facts);
     let servers = source.together.as_ref().map_or(1, |together| together.servers.len());
     if servers > 1 && !gates.contains(&GateName::Peers) {
         // The current etcd may be too damaged to report that it had several servers.
         gates.push(GateName::Peers);
-        not_asked.retain(|gate| *gate != GateName::Peers);
+        skipped_gates.retain(|gate| *gate != GateName::Peers);
     } else if servers == 1 {
         gates.retain(|gate| *gate != GateName::Peers);
     }
     // The restored cluster has different pods, charts and Ingress routes than the current one, so they have no baseline.
     let incomparable = [GateName::Network, GateName::Workloads, GateName::Charts, GateName::Routes];
     gates.retain(|gate| !incomparable.contains(gate));
-    not_asked.retain(|gate| !incomparable.contains(gate));
-    not_asked.extend(incomparable);
-    let way_back = way_back(&measures, unread.as_ref(), source.together.as_ref(), datastore);
+    skipped_gates.retain(|gate| !incomparable.contains(gate));
+    skipped_gates.extend(incomparable);
+    let way_back = rollback_of_restore(&measures, unread.as_ref(), source.together.as_ref(), datastore);
     let backs_up = unread.is_none() && (backs_up || source.together.is_none());
-    let backup_to = backup_to.filter(|_| backs_up);
+    let backup_to = if backs_up { backup_to } else { None };
     let mut wanted = if backs_up { vec![StepKind::Backup, StepKind::ProveBackup] } else { Vec::new() };
-    wanted.extend(backup_to.as_ref().map(|_| StepKind::CopyBackup));
-    wanted.extend(source.copy_of.as_ref().map(|_| StepKind::ReceiveBackup));
+    if backup_to.is_some() {
+        wanted.push(StepKind::CopyBackup);
+    }
+    let receives_backup = source.copy_of.is_some();
+    if receives_backup {
+        wanted.push(StepKind::ReceiveBackup);
+    }
     if datastore.is_sql_server() {
         wanted.push(StepKind::Hold);
-        wanted.extend([StepKind::LoadRows, StepKind::ExchangeRows].into_iter().filter(|_| source.copy_of.is_none()));
+        // The database is shared, so only the server that has the original backup replaces its rows.
+        if !receives_backup {
+            wanted.extend([StepKind::LoadRows, StepKind::ExchangeRows]);
+        }
     }
     let draft = Draft {
         add_ons: None,
@@ -95,7 +103,7 @@ pub fn restore_plan(facts: &Facts, request: RestoreRequest) -> Result<NodePlan, 
         artifacts: vec![binary_of(&source, node)],
         expect: measures.expect(),
         group: "restore",
-        steps: measures.steps(&node.name, (Goal::Restore, way_back.class), (&gates, &not_asked), &wanted),
+        steps: measures.steps(&node.name, (Goal::Restore, way_back.class), (&gates, &skipped_gates), &wanted),
         way_back,
         restore: Some(source),
         backup_to,
@@ -127,15 +135,17 @@ pub fn binary_restore_plan(facts: &Facts, request: BinaryRestoreRequest) -> Resu
     let preconditions = Preconditions::of(facts).ok_or(Refusal::Facts)?;
     let (node, touched) = only_node(facts, &preconditions)?;
     let measures = Measures::of(node, source.binary_size, soak);
-    let (mut gates, not_asked) = askable_gates(facts);
+    let (mut gates, skipped_gates) = askable_gates(facts);
     let mut wanted = backup_steps(node);
     // The soak still waits for the old charts, but a failing chart must not bring back the unwanted version.
     gates.retain(|gate| *gate != GateName::Charts);
-    let of_server = measures.expect_of_member(keeps_api(facts, node));
-    let (way_back, expect) = match way_class(facts, node, RollbackMode::Binary) {
-        RollbackMode::Swap => (measures.way_back_of_agent(), measures.expect_of_agent()),
-        RollbackMode::External => (measures.way_back_of_external(node, &touched.version, &to), of_server),
-        RollbackMode::Member => (measures.way_back_of_member(RollbackMode::Member, members_with(node), &[]), of_server),
+    let server_estimates = measures.expect_of_member(keeps_api(facts, node));
+    let (way_back, expect) = match rollback_mode_of(facts, node, RollbackMode::Binary) {
+        RollbackMode::Swap => (measures.rollback_of_agent(), measures.expect_of_agent()),
+        RollbackMode::External => (measures.rollback_of_external(node, &touched.version, &to), server_estimates),
+        RollbackMode::Member => {
+            (measures.rollback_of_member(RollbackMode::Member, count_etcd_members(node), &[]), server_estimates)
+        }
         RollbackMode::Binary => {
             // A chart's downgrade may delete a CRD. The rollback copy of this run still has its objects.
             gates.push(GateName::UserObjects);
@@ -146,7 +156,7 @@ pub fn binary_restore_plan(facts: &Facts, request: BinaryRestoreRequest) -> Resu
         }
         _ => return Err(Refusal::Facts),
     };
-    let mut steps = measures.steps(&node.name, (Goal::Restore, way_back.class), (&gates, &not_asked), &wanted);
+    let mut steps = measures.steps(&node.name, (Goal::Restore, way_back.class), (&gates, &skipped_gates), &wanted);
     if way_back.class == RollbackMode::Binary {
         // An unhealthy cluster is the usual reason for a rollback, so the baseline only records what works.
         for baseline in steps.iter_mut().filter(|step| step.kind == StepKind::Baseline) {
@@ -188,7 +198,8 @@ fn binary_of(source: &RestoreSource, node: &NodeFacts) -> Artifact {
     }
 }
 
-fn way_back(
+/// How the restore itself is rolled back if it fails.
+fn rollback_of_restore(
     measures: &Measures,
     unread: Option<&Unread>,
     together: Option<&MultiServerRestore>,

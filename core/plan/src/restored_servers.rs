@@ -30,6 +30,7 @@ pub struct Members {
     /// The address of each member, according to etcd or the backup. The API may be down, and the backup lacks members that joined
     /// later.
     pub addresses: BTreeMap<String, String>,
+    /// Whether the current cluster's API responds.
     is_served: bool,
     /// Whether the servers share an external database, in which case none of them may keep running.
     pub share_database: bool,
@@ -52,8 +53,12 @@ impl Members {
         };
         // A reboot can restart a server on its old data while a majority of the restored servers is already serving.
         let restored = self.count - self.stay.len();
-        let late = restored.saturating_sub(majority(restored));
-        if may_serve.len() + late < majority(self.count) { Ok(()) } else { Err(Refusal::Split(may_serve.to_vec())) }
+        let servers_on_old_data = restored.saturating_sub(majority(restored));
+        if may_serve.len() + servers_on_old_data < majority(self.count) {
+            Ok(())
+        } else {
+            Err(Refusal::Split(may_serve.to_vec()))
+        }
     }
 }
 
@@ -62,9 +67,9 @@ fn restored_revision(present: &[NodeFacts], backup: &Restorable, today: jiff::ci
     let present = present.iter().filter_map(|node| node.datastore.as_ref()?.revision).max();
     let days = (today - backup.taken_at().to_zoned(jiff::tz::TimeZone::UTC).date()).get_days();
     // A datastore that was lost or recreated does not show which revision the cluster had reached.
-    let guessed = backup.revision + REVISIONS_OF_A_DAY * (u64::try_from(days).unwrap_or(0).min(365) + 1);
-    let reached = present.filter(|present| *present >= backup.revision).unwrap_or(guessed);
-    if mutated(Mutant::RevisionOfBackup) { backup.revision } else { reached + REVISION_MARGIN }
+    let guessed_revision = backup.revision + REVISIONS_OF_A_DAY * (u64::try_from(days).unwrap_or(0).min(365) + 1);
+    let highest_revision = present.filter(|present| *present >= backup.revision).unwrap_or(guessed_revision);
+    if mutated(Mutant::RevisionOfBackup) { backup.revision } else { highest_revision + REVISION_MARGIN }
 }
 
 /// The members of etcd in the earlier state, or its servers if they shared an external database.
@@ -94,23 +99,30 @@ impl GoingBack {
     pub fn adopt_earlier_nodes(&mut self, earlier: &EarlierState, without: &[String]) -> Result<Members, Refusal> {
         let is_left_out = |name: &str| without.contains(&name.to_lowercase());
         let share_database = earlier.copy.datastore.is_sql_server();
-        let then = servers_with_data(earlier);
+        let earlier_members = servers_with_data(earlier);
         let etcd = self.server()?.datastore.as_ref().and_then(|datastore| datastore.etcd.as_ref());
-        let present = || etcd.iter().flat_map(|etcd| &etcd.members);
-        let mut now: Vec<&str> = present().map(|it| node_of_member(&it.name)).collect();
-        if now.is_empty() {
+        let etcd_members = || etcd.iter().flat_map(|etcd| &etcd.members);
+        let mut current_members: Vec<&str> = etcd_members().map(|it| node_of_member(&it.name)).collect();
+        if current_members.is_empty() {
             // A damaged datastore cannot list its members, but the API may.
             let nodes = self.facts.cluster.iter().flat_map(|cluster| &cluster.nodes);
             let has_data = nodes.filter(|node| if share_database { node.is_server() } else { node.has_etcd() });
-            now.extend(has_data.map(|node| node.name.as_str()));
+            current_members.extend(has_data.map(|node| node.name.as_str()));
         }
         let mut addresses: BTreeMap<String, String> = earlier.server.members.iter().cloned().collect();
-        addresses.extend(present().filter_map(|it| Some((node_of_member(&it.name).to_owned(), it.address.clone()?))));
-        let now = if now.is_empty() { &then } else { &now };
-        let stays = |name: &&&str| is_left_out(name) || !then.iter().any(|it| it.eq_ignore_ascii_case(name));
-        let stay = now.iter().filter(stays).map(|name| (*name).to_owned()).collect();
-        let members =
-            Members { count: now.len(), stay, addresses, is_served: self.facts.cluster.is_some(), share_database };
+        addresses
+            .extend(etcd_members().filter_map(|it| Some((node_of_member(&it.name).to_owned(), it.address.clone()?))));
+        let current_members = if current_members.is_empty() { &earlier_members } else { &current_members };
+        let keeps_its_data =
+            |name: &&&str| is_left_out(name) || !earlier_members.iter().any(|it| it.eq_ignore_ascii_case(name));
+        let stay = current_members.iter().filter(keeps_its_data).map(|name| (*name).to_owned()).collect();
+        let members = Members {
+            count: current_members.len(),
+            stay,
+            addresses,
+            is_served: self.facts.cluster.is_some(),
+            share_database,
+        };
         self.facts = with_earlier_cluster(self.facts.clone(), &earlier.server, earlier.facts.clone());
         for node in self.facts.cluster.iter_mut().flat_map(|cluster| &mut cluster.nodes) {
             // A node that was lost a moment ago is still reported as ready, and no health check must wait for it.
@@ -198,24 +210,24 @@ impl GoingBack {
         plan_whole_restore(servers, plans, self.binary_plans()?, without, self.date)
     }
 
-    /// The backup as it is stored on the server `own`. On every server but the first, the copy's name includes the server that was
-    /// backed up, because `own` may have its own backup from the same run. Dots in that name become underscores, which Kubernetes names
-    /// never contain.
-    fn backup_on(&self, own: &str, first: &str, servers: &[String], backup: &Restorable) -> RestoreSource {
-        let (run, backup_of) = backup.run.split_once(OF).unwrap_or((&backup.run, first));
+    /// The backup as it is stored on `server`. On every server but the first, the copy's name includes the server that was
+    /// backed up, because `server` may have its own backup from the same run. Dots in that name become underscores, which Kubernetes
+    /// names never contain.
+    fn backup_on(&self, server: &str, first_server: &str, servers: &[String], backup: &Restorable) -> RestoreSource {
+        let (run, backup_of) = backup.run.split_once(OF).unwrap_or((&backup.run, first_server));
         let together = MultiServerRestore {
-            own: own.to_owned(),
+            own: server.to_owned(),
             backup_of: backup_of.replace('_', "."),
             servers: servers.to_vec(),
             revision: restored_revision(&self.facts.nodes, backup, self.date),
         };
         let mut source = RestoreSource { together: Some(together), ..backup.into() };
-        if own != first {
+        if server != first_server {
             source.run = format!("{run}{OF}{}", backup_of.replace('.', "_"));
             for path in [&mut source.path, &mut source.binary] {
                 *path = path.replacen(&format!("/{}", backup.run), &format!("/{}", source.run), 1);
             }
-            source.copy_of = Some((first.to_owned(), backup.run.clone()));
+            source.copy_of = Some((first_server.to_owned(), backup.run.clone()));
         }
         source
     }

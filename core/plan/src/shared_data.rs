@@ -5,33 +5,34 @@ use belay_facts::{Chart, DatastoreKind, Facts, K3sVersion, NodeFacts, NodeRole, 
 use crate::{AddOns, CHART_JOBS, PlanRequest, Refusal, RollbackPlan};
 
 /// Two minor versions between which a rollback that keeps the data has been tested on a real K3s.
-struct TriedPair {
+struct TestedPair {
     earlier: u32,
     later: u32,
     /// What the later one enables by default, and the earlier one does not.
     features: &'static [&'static str],
 }
 
-const TRIED: [TriedPair; 1] = [TriedPair {
+const TESTED_PAIRS: [TestedPair; 1] = [TestedPair {
     earlier: 35,
     later: 36,
     features: &["MutatingAdmissionPolicies", "creating Services whose names start with a digit"],
 }];
 
-fn tried_pair(one: &K3sVersion, other: &K3sVersion) -> Option<&'static TriedPair> {
+fn tested_pair(one: &K3sVersion, other: &K3sVersion) -> Option<&'static TestedPair> {
     let minors = (one.minor.min(other.minor), one.minor.max(other.minor));
-    TRIED.iter().find(|pair| (pair.earlier, pair.later) == minors && one.major == other.major)
+    TESTED_PAIRS.iter().find(|pair| (pair.earlier, pair.later) == minors && one.major == other.major)
 }
 
 /// The features that a rollback between these versions switches off. `None` if Belay does not know them.
 #[must_use]
 pub fn disabled_features(from: &K3sVersion, to: &K3sVersion) -> Option<&'static [&'static str]> {
-    tried_pair(from, to).map(|pair| pair.features)
+    tested_pair(from, to).map(|pair| pair.features)
 }
 
+/// Why `earlier` may be unable to run on the data of `later`. `None` for the same minor version, or a tested pair.
 pub(crate) fn why_versions_differ(earlier: &K3sVersion, later: &K3sVersion) -> Option<String> {
     let (earlier_minor, later_minor) = (earlier.minor_name(), later.minor_name());
-    (earlier_minor != later_minor && tried_pair(earlier, later).is_none())
+    (earlier_minor != later_minor && tested_pair(earlier, later).is_none())
         .then(|| format!("Kubernetes {earlier_minor} has not been tested on the data of {later_minor}"))
 }
 
@@ -87,6 +88,8 @@ pub fn default_class(facts: &Facts, request: &PlanRequest) -> RollbackMode {
 }
 
 impl RollbackPlan {
+    /// The rollback plan for mode `binary-only`, which starts the previous binary on the current data.
+    ///
     /// # Errors
     /// If the earlier version may be unable to read the data.
     pub(crate) fn keeping_data(
@@ -112,6 +115,7 @@ impl RollbackPlan {
         Ok(Self::with_fallback(why + &risk, estimate))
     }
 
+    /// A rollback that keeps the data, and falls back to the rollback copy if the previous binary cannot use it.
     pub(crate) fn with_fallback(why: String, estimate: Span) -> Self {
         let loses = "nothing, unless the data is damaged or cannot be served. Belay then restores the rollback copy, and lists \
                      the writes since the restart";

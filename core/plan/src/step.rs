@@ -44,7 +44,8 @@ impl Step {
         }
     }
 
-    pub(crate) const fn can_ask(&self, gate: GateName) -> bool {
+    /// Whether a step of this kind runs that health check, if the plan includes the check.
+    pub(crate) const fn can_run_check(&self, gate: GateName) -> bool {
         match self.kind {
             StepKind::Baseline => gate.is(Asked::Baseline),
             StepKind::Gate => gate.is(Asked::Gate),

@@ -35,22 +35,23 @@ impl StorageKind {
     /// The names of the healthy ones among these objects.
     #[must_use]
     pub fn healthy_among(&self, objects: &BTreeMap<String, Value>) -> Vec<String> {
-        let is_healthy = test_of(Some(&self.healthy));
+        let is_healthy = compile_predicate(Some(&self.healthy));
         objects.iter().filter(|(_, object)| is_healthy(object)).map(|(name, _)| name.clone()).collect()
     }
 
     /// Those of the objects named in `before` that have not recovered, such as `Volume longhorn-system/pvc-1`.
     #[must_use]
     pub fn unwell(&self, before: &[String], now: &BTreeMap<String, Value>) -> Vec<String> {
-        let (is_healthy, is_harmless) = (test_of(Some(&self.healthy)), test_of(self.harmless.as_deref()));
-        let is_unwell = |name: &&String| {
+        let is_healthy = compile_predicate(Some(&self.healthy));
+        let is_harmless = compile_predicate(self.harmless.as_deref());
+        let is_unhealthy = |name: &&String| {
             now.get(*name).map_or(self.must_exist, |object| !is_healthy(object) && !is_harmless(object))
         };
-        before.iter().filter(is_unwell).map(|name| format!("{} {name}", self.kind)).collect()
+        before.iter().filter(is_unhealthy).map(|name| format!("{} {name}", self.kind)).collect()
     }
 }
 
-fn test_of(expression: Option<&str>) -> impl Fn(&Value) -> bool + use<> {
+fn compile_predicate(expression: Option<&str>) -> impl Fn(&Value) -> bool + use<> {
     let condition = expression.and_then(|expression| ObjectCondition::compile(expression).ok());
     move |object| condition.as_ref().is_some_and(|condition| condition.holds(object).is_ok())
 }

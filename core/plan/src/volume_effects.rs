@@ -26,8 +26,8 @@ pub enum Effect {
 }
 
 fn not_in<'a>(some: &'a [VolumeDirectory], others: &[VolumeDirectory]) -> Vec<&'a VolumeDirectory> {
-    let places: BTreeSet<_> = others.iter().map(|it| (&it.node, &it.path)).collect();
-    some.iter().filter(|it| !places.contains(&(&it.node, &it.path))).collect()
+    let locations: BTreeSet<_> = others.iter().map(|it| (&it.node, &it.path)).collect();
+    some.iter().filter(|it| !locations.contains(&(&it.node, &it.path))).collect()
 }
 
 /// The volumes that would be restored, and whose directories may be gone. If the current volumes are unknown, these are all earlier

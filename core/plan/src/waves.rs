@@ -45,10 +45,17 @@ impl FromStr for AtOnce {
 pub(crate) fn groups_of_upgrade(agents: &[&NodeFacts], chosen: &[String], at_once: usize) -> Vec<Group> {
     let mut canaries: Vec<&NodeFacts> = Vec::new();
     for agent in chosen.iter().filter_map(|name| agents.iter().find(|agent| agent.name == *name)) {
-        canaries.extend(Some(*agent).filter(|agent| canaries.iter().all(|other| other.name != agent.name)));
+        if canaries.iter().all(|other| other.name != agent.name) {
+            canaries.push(*agent);
+        }
     }
-    let mut kinds: BTreeSet<(&str, &str)> = canaries.iter().map(|it| (it.arch.as_str(), it.os.as_str())).collect();
-    canaries.extend(agents.iter().filter(|it| kinds.insert((&it.arch, &it.os))));
+    let mut platforms: BTreeSet<(&str, &str)> = canaries.iter().map(|it| (it.arch.as_str(), it.os.as_str())).collect();
+    for &agent in agents {
+        let is_new_platform = platforms.insert((agent.arch.as_str(), agent.os.as_str()));
+        if is_new_platform {
+            canaries.push(agent);
+        }
+    }
     let canaries: Vec<String> = canaries.iter().map(|agent| agent.name.clone()).collect();
     let others: Vec<String> =
         agents.iter().map(|agent| agent.name.clone()).filter(|name| !canaries.contains(name)).collect();
@@ -61,7 +68,7 @@ pub(crate) fn groups_of_upgrade(agents: &[&NodeFacts], chosen: &[String], at_onc
 
 impl Group {
     /// Whether another node may be stopped while this one soaks.
-    pub(crate) fn goes_on_beside(&self, node: &str) -> bool {
+    pub(crate) fn overlaps_with_next(&self, node: &str) -> bool {
         self.overlaps && self.nodes.split_last().is_some_and(|(_, earlier)| earlier.iter().any(|name| name == node))
     }
 }

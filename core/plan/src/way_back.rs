@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct RollbackPlan {
+    /// The rollback mode.
     pub class: RollbackMode,
     /// How long the rollback will take, including the health checks.
     pub estimate: Span,

@@ -1,3 +1,5 @@
+//! A *census* lists every object that the API server of a clone serves. A rehearsal takes one under each version, and compares them.
+
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Everything that an API server serves at one time.

@@ -1,4 +1,4 @@
-//! Compares what two starts of K3s serve on the same clone.
+//! Compares what two starts of K3s serve on the same clone, which is an isolated copy of a server.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use crate::webhook::Write;
 use crate::{Census, Resource, Webhook};
 
 /// The maximum number of objects in a list, so that the list fits into a journal record.
-const NAMED: usize = 200;
+const MAX_LISTED: usize = 200;
 
 /// Revisions of the clone's datastore. They show which K3s process wrote an object.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub fn compare(old: &Census, new: &Census, revisions: Revisions, webhooks: &[Web
     let served = old.objects().filter(|(resource, name, _)| new.object(resource, name).is_some()).count();
     let (counts, unserved): (Vec<usize>, Vec<String>) = unserved(old, new).unzip();
     let writes = writes(old, new, revisions);
-    let asked = |webhook: &Webhook| {
+    let describe_blocked_write = |webhook: &Webhook| {
         let write = writes.iter().find(|write| webhook.can_refuse(write, new))?;
         Some(format!("{}: {write}", webhook.name))
     };
@@ -35,26 +35,26 @@ pub fn compare(old: &Census, new: &Census, revisions: Revisions, webhooks: &[Web
         stored: (served + counts.iter().sum::<usize>()) as u64,
         served: served as u64,
         unserved,
-        unserved_objects: unserved_objects(old, new).take(NAMED).collect(),
-        deleted: deleted(old, new).take(NAMED).collect(),
+        unserved_objects: unserved_objects(old, new).take(MAX_LISTED).collect(),
+        deleted: deleted(old, new).take(MAX_LISTED).collect(),
         gone: gone_apis(old, new),
-        written: writes.iter().take(NAMED).map(ToString::to_string).collect(),
-        rights: new_rights(old, new),
-        webhooks: webhooks.iter().filter_map(asked).collect(),
+        written: writes.iter().take(MAX_LISTED).map(ToString::to_string).collect(),
+        rights: new_permissions(old, new),
+        webhooks: webhooks.iter().filter_map(describe_blocked_write).collect(),
     }
 }
 
 /// Everything that the rollback did not restore to its earlier state.
 #[must_use]
-pub fn not_restored(old: &Census, back: &Census, revisions: Revisions) -> Vec<String> {
-    let wrong = back.objects().filter_map(|(resource, name, object)| {
+pub fn not_restored(old: &Census, after_rollback: &Census, revisions: Revisions) -> Vec<String> {
+    let wrong = after_rollback.objects().filter_map(|(resource, name, object)| {
         if object.revision > revisions.kept && object.revision < revisions.put_back {
             return Some(format!("{resource} {name} still has changes from the rolled-back version"));
         }
         (object.revision < old.object(resource, name)?.revision).then(|| format!("{resource} {name} has lost a write"))
     });
-    let missing = deleted(old, back).map(|object| format!("{object} is missing"));
-    unserved(old, back).map(|(_, says)| says).chain(missing).chain(wrong).take(NAMED).collect()
+    let missing = deleted(old, after_rollback).map(|object| format!("{object} is missing"));
+    unserved(old, after_rollback).map(|(_, says)| says).chain(missing).chain(wrong).take(MAX_LISTED).collect()
 }
 
 /// The kinds whose objects are stored and no longer served, each with the number of its objects. An API server does not
@@ -90,9 +90,9 @@ fn deleted<'a>(old: &'a Census, now: &'a Census) -> impl Iterator<Item = String>
         namespace.is_some_and(|namespace| namespace.may_go)
     };
     // Kubernetes deletes such a secret when its token expires.
-    let expires = |name: &str| name.starts_with("kube-system/bootstrap-token-");
+    let is_bootstrap_token = |name: &str| name.starts_with("kube-system/bootstrap-token-");
     old.objects()
-        .filter(move |(resource, name, object)| !resource.is_transient() && !object.may_go && !expires(name))
+        .filter(move |(resource, name, object)| !resource.is_transient() && !object.may_go && !is_bootstrap_token(name))
         .filter(move |(_, name, _)| !is_in_ending_namespace(name))
         .filter(move |(resource, name, _)| is_listed(resource) && now.object(resource, name).is_none())
         .map(|(resource, name, _)| format!("{resource} {name}"))
@@ -124,10 +124,11 @@ fn gone_apis(old: &Census, new: &Census) -> Vec<GoneApi> {
     gone
 }
 
-fn new_rights(old: &Census, new: &Census) -> Vec<String> {
-    let none = BTreeSet::new();
-    let gained = new.rights.iter().filter_map(|(role, rights)| {
-        let more: Vec<&str> = rights.difference(old.rights.get(role).unwrap_or(&none)).map(String::as_str).collect();
+fn new_permissions(old: &Census, new: &Census) -> Vec<String> {
+    let no_permissions = BTreeSet::new();
+    let gained = new.rights.iter().filter_map(|(role, permissions)| {
+        let more: Vec<&str> =
+            permissions.difference(old.rights.get(role).unwrap_or(&no_permissions)).map(String::as_str).collect();
         (!more.is_empty()).then(|| format!("{role}: {}", more.join(", ")))
     });
     gained.collect()

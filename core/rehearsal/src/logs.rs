@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use belay_vitals::{error_kind, refusal, warning_kind};
 
 /// The maximum number of kinds of log lines in a list.
-const NAMED: usize = 50;
+const MAX_LISTED: usize = 50;
 
 /// The kinds of warnings and errors that are in the new log and not in the old one.
 #[must_use]
@@ -21,5 +21,5 @@ pub fn refusals(old: &str, new: &str) -> Vec<String> {
 
 fn only_in_new(old: &str, new: &str, kind: fn(&str) -> Option<String>) -> Vec<String> {
     let kinds = |log: &str| log.lines().filter_map(kind).collect::<BTreeSet<String>>();
-    kinds(new).difference(&kinds(old)).take(NAMED).cloned().collect()
+    kinds(new).difference(&kinds(old)).take(MAX_LISTED).cloned().collect()
 }

@@ -1,4 +1,5 @@
-//! Reads the result of a rehearsal or a drill from its journal.
+//! Reads the result of a rehearsal or a drill from its journal. Both run on a clone, an isolated copy of a server. The outcome
+//! `Held` means that the run passed.
 
 use belay_engine::{EndState, Event, Fault, FaultKind, Record, RunState, StepState};
 use belay_facts::{ComparedObjects, ErrorCode, Facts, Rehearsal, RehearsalOutcome, RehearsedStart, Span};
@@ -85,7 +86,7 @@ pub fn result(plan: &NodePlan, records: &[Record], before: Option<&Facts>) -> Op
 fn outcome(plan: &NodePlan, state: &RunState, end: EndState, why: &str) -> (RehearsalOutcome, String) {
     if let Some((step, fault)) = failed_step(plan, state) {
         let runs_target = matches!(step, StepKind::Start | StepKind::Gate | StepKind::Soak);
-        let has_target_failed = runs_target && fault.kind != FaultKind::Refused && !is_of_machine(fault);
+        let has_target_failed = runs_target && fault.kind != FaultKind::Refused && !is_caused_by_machine(fault);
         let outcome = if has_target_failed { RehearsalOutcome::Failed } else { RehearsalOutcome::NotTried };
         return (outcome, fault.message.clone());
     }
@@ -110,12 +111,12 @@ fn failed_step<'a>(plan: &NodePlan, state: &'a RunState) -> Option<(StepKind, &'
 
 fn has_rollback_lacked_resources(plan: &NodePlan, state: &RunState) -> bool {
     let steps = plan.inverse(Reached::Started);
-    steps.iter().any(|step| matches!(state.step(&step.id), StepState::Failed { fault } if is_of_machine(fault)))
+    steps.iter().any(|step| matches!(state.step(&step.id), StepState::Failed { fault } if is_caused_by_machine(fault)))
 }
 
 /// Whether the machine, and not the release, caused this fault. A clone is the first to run out of CPU, memory and disk space, so the
 /// live K3s might not have such a fault.
-fn is_of_machine(fault: &Fault) -> bool {
+fn is_caused_by_machine(fault: &Fault) -> bool {
     matches!(fault.kind, FaultKind::Space | FaultKind::Io | FaultKind::Inconclusive)
         || fault.code == ErrorCode::ResourcesExhausted
 }
@@ -129,7 +130,7 @@ mod tests {
         for (ran, waited, is_excused) in [(20, 400, true), (8, 40, false), (200, 150, false), (0, 0, false)] {
             let late = Fault::new(FaultKind::Deadline, "not ready");
             let fault = crate::explain_lateness(late, Span::seconds(120), Span::seconds(ran), Span::seconds(waited));
-            assert_eq!(is_of_machine(&fault), is_excused, "{}", fault.message);
+            assert_eq!(is_caused_by_machine(&fault), is_excused, "{}", fault.message);
         }
     }
 }

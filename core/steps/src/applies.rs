@@ -38,7 +38,8 @@ pub struct Applies {
 }
 
 impl Applies {
-    pub(crate) const ON_THE_WAY_BACK: Self = Self::always(&[]);
+    /// A step that no run has among its forward steps.
+    pub(crate) const ONLY_IN_ROLLBACK: Self = Self::always(&[]);
 
     pub(crate) const fn always(runs: &'static [Run]) -> Self {
         Self { runs, is_optional: |_| false, is_added: false }
@@ -62,11 +63,11 @@ impl Run {
 
     /// Returns the steps of this run in order. An optional step is included only if it is in `wanted`.
     #[must_use]
-    pub fn steps(self, way_back: RollbackMode, wanted: &[StepKind]) -> Vec<StepKind> {
+    pub fn steps(self, rollback_mode: RollbackMode, wanted: &[StepKind]) -> Vec<StepKind> {
         let mut kinds = StepKind::ALL.to_vec();
         kinds.retain(|kind| {
             let Applies { runs, is_optional, .. } = kind.declaration().applies;
-            runs.contains(&self) && (!is_optional(way_back) || wanted.contains(kind))
+            runs.contains(&self) && (!is_optional(rollback_mode) || wanted.contains(kind))
         });
         if self == Self::Reboot {
             // Place `spare-pods` after the drain: the update determines whether a reboot follows, and the drain may already move

@@ -1,4 +1,5 @@
-//! `arm-guard`
+//! The step `arm-guard` starts the rollback watchdog, a timer on the node. The coordinator (the Belay process that executes the run)
+//! must renew a *lease*, or the watchdog rolls back. The *fence* is the lock that the step `fence` has taken on the node.
 
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};
@@ -17,7 +18,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     idempotence: Idempotence::ProbeThenDo,
     deadline: "60 s",
     lasts: |_| Span::seconds(60),
-    request: |given| Some(Op::ArmGuard(ArmGuard { lease: given.lease? })),
+    request: |inputs| Some(Op::ArmGuard(ArmGuard { lease: inputs.lease? })),
     shows: &[Shown::span("lease", "timeout {}")],
 };
 

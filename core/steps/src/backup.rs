@@ -12,7 +12,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     applies: Applies {
         runs: &[Run::Upgrade, Run::Member, Run::Restore, Run::RestoreAside, Run::Reboot, Run::Backup],
         is_added: false,
-        is_optional: |class| matches!(class, RollbackMode::Aside | RollbackMode::Swap | RollbackMode::External),
+        is_optional: |mode| matches!(mode, RollbackMode::Aside | RollbackMode::Swap | RollbackMode::External),
     },
     precondition: "K3s is not rotating the keys of its secrets encryption",
     effect: "copies datastore, token, `tls`, `cred`, configuration, unit and old binary while K3s runs; all backups with that binary share one file",
@@ -21,7 +21,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     idempotence: Idempotence::ProbeThenDo,
     deadline: "60 s + slow disk",
     lasts: |sizes| Span::seconds(60) + Sizes::slow_write_time(sizes.datastore + sizes.binary),
-    request: |given| Some(Op::Backup(Backup { seen: given.seen, reason: given.reason })),
+    request: |inputs| Some(Op::Backup(Backup { seen: inputs.seen, reason: inputs.reason })),
     shows: &[Shown::bytes("bytes", "{}"), Shown::text("path", "in {}").as_detail()],
 };
 

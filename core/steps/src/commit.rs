@@ -1,4 +1,5 @@
-//! `commit`
+//! The step `commit` ends a successful run, and removes what `fence` and `arm-guard` have installed on the node. After it, Belay does
+//! not roll back automatically.
 
 use belay_facts::Span;
 

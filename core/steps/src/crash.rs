@@ -1,4 +1,5 @@
-//! `crash`
+//! The step `crash` is part of a drill, which tests the rollback on a clone (an isolated copy of a server). It gives the rollback
+//! something to undo.
 
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};

@@ -85,14 +85,14 @@ pub fn markdown() -> String {
         "| id | title | precondition | effect | evidence | undo | after a kill | deadline |\n|---|---|---|---|---|---|---|---|\n",
     );
     for kind in StepKind::ALL {
-        let d = kind.declaration();
-        let again = match d.idempotence {
+        let step = kind.declaration();
+        let again = match step.idempotence {
             Idempotence::Repeat => "repeat",
             Idempotence::ProbeThenDo => "probe, then do what is missing",
         };
         text.push_str(&format!(
             "| `{kind}` | {} | {} | {} | {} | {} | {again} | {} |\n",
-            d.title, d.precondition, d.effect, d.proof, d.undo, d.deadline
+            step.title, step.precondition, step.effect, step.proof, step.undo, step.deadline
         ));
     }
     text.push_str(TERMS);

@@ -1,7 +1,9 @@
+//! Describes a server as it was when a backup or a rollback copy was taken.
+
 use belay_facts::Secret;
 use serde::{Deserialize, Serialize};
 
-/// How to reach the API of this node as its administrator. Both sides keep this in memory only.
+/// How to reach the API of this node as its administrator. The node and the Belay process keep this in memory only.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Credentials {

@@ -1,4 +1,5 @@
-//! `exchange-rows`
+//! The step `exchange-rows` is the second half of restoring an external SQL database. It gives the table of kine (K3s' etcd shim) the
+//! rows that `load-rows` has loaded, while `hold` keeps K3s stopped on every server.
 
 use serde::{Deserialize, Serialize};
 

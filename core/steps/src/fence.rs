@@ -1,4 +1,6 @@
-//! `fence`
+//! The step `fence` locks the node for one run. The *generation* grows with each resume, so that the node can refuse an earlier Belay
+//! process. The *interlock* is a systemd drop-in that prevents K3s from starting while a marker file exists, and the *boot unit*
+//! finishes a rollback after a power failure.
 
 use belay_facts::{Digest, Span};
 use serde::{Deserialize, Serialize};
@@ -17,7 +19,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     idempotence: Idempotence::ProbeThenDo,
     deadline: "60 s",
     lasts: |_| Span::seconds(60),
-    request: |given| Some(Op::Fence(Fence { plan: given.plan, reserve: given.reserve })),
+    request: |inputs| Some(Op::Fence(Fence { plan: inputs.plan, reserve: inputs.reserve })),
     shows: &[Shown::some_bytes("reserved", "{} of disk reserved")],
 };
 

@@ -1,4 +1,5 @@
-//! `gate`
+//! The step `gate` runs the health checks after K3s has started. *Gate* is the identifier for a health check; `gates.rs` lists them
+//! all.
 
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,5 @@
-//! The table that defines all health checks.
+//! The table that defines all health checks. *Gate* is the identifier for a health check, and also names the step that runs them right
+//! after K3s has started.
 
 use serde::{Deserialize, Serialize};
 

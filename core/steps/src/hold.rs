@@ -1,4 +1,5 @@
-//! `hold`
+//! The step `hold` keeps K3s stopped on a server while its external database is restored. The *marker* is a file in the data directory;
+//! while it exists, a systemd drop-in prevents K3s from starting.
 
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};

@@ -17,7 +17,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     idempotence: Idempotence::Repeat,
     deadline: "2 h; containerd itself ends a pull that makes no progress",
     lasts: |_| Span::seconds(2 * 60 * 60),
-    request: |given| given.images.clone().map(Op::Images),
+    request: |inputs| inputs.images.clone().map(Op::Images),
     shows: &[Shown::text("says", "{}")],
 };
 

@@ -1,4 +1,5 @@
-//! `keep`
+//! The step `keep` saves the rollback copy: an exact copy of K3s' `server/` directory, taken while K3s is stopped. `pre-copy` may have
+//! copied most of it already, and `put-back` restores it.
 
 use belay_facts::{DataLink, Digest, Span};
 use serde::{Deserialize, Serialize};
@@ -17,7 +18,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     idempotence: Idempotence::ProbeThenDo,
     deadline: "30 s + slow disk",
     lasts: |sizes| Span::seconds(30) + Sizes::slow_write_time(sizes.datastore.saturating_mul(3)),
-    request: |given| Some(Op::SaveRollbackCopy(SaveRollbackCopy { seen: given.seen })),
+    request: |inputs| Some(Op::SaveRollbackCopy(SaveRollbackCopy { seen: inputs.seen })),
     shows: &[
         Shown::bytes("bytes", "{}"),
         Shown::bytes("written", "{} written after the stop").as_detail(),

@@ -1,4 +1,4 @@
-//! `kured`
+//! The step `kured` takes the lock of kured, the Kubernetes reboot daemon, so that it reboots no node during the run.
 
 use belay_facts::Span;
 

@@ -1,3 +1,5 @@
+//! The problems that remain open after a run, and how Belay later recognises that one is resolved.
+
 use belay_facts::{ClusterFacts, K3sVersion, NodePod, UnhealthyObject, Workload};
 use belay_vitals::full_name;
 use serde::{Deserialize, Serialize};
@@ -64,20 +66,21 @@ impl LeftOpen {
         !matches!(self.what, OpenKind::Node | OpenKind::NewNode | OpenKind::History | OpenKind::Unit)
     }
 
-    /// A pod without a Deployment, StatefulSet or DaemonSet is not listed among the workloads, so its entry stays unresolved.
+    /// Whether the affected workloads have all their pods ready. A pod without a Deployment, StatefulSet or DaemonSet is not listed
+    /// among the workloads, so its entry stays unresolved.
     fn is_workload_healthy(&self, now: &ClusterFacts) -> bool {
-        let is_meant = |it: &&Workload| self.name == Self::ALL_WORKLOADS || full_name(it) == self.name;
-        let is_healthy = |all: &Vec<Workload>| all.iter().filter(is_meant).all(|it| it.ready >= it.desired);
+        let is_affected = |it: &&Workload| self.name == Self::ALL_WORKLOADS || full_name(it) == self.name;
+        let is_healthy = |all: &Vec<Workload>| all.iter().filter(is_affected).all(|it| it.ready >= it.desired);
         !self.name.starts_with("Pod ") && now.workloads.as_ref().is_some_and(is_healthy)
     }
 
-    /// The facts include the pods of only one node.
+    /// Whether the workload was deleted, or has other pods than at the end of the run. The facts include the pods of only one node.
     fn has_new_pod(&self, then: Option<&ClusterFacts>, now: &ClusterFacts) -> bool {
         let pods = |cluster: &ClusterFacts| {
-            let is_own = |pod: &&NodePod| {
+            let is_of_workload = |pod: &&NodePod| {
                 pod.owner.as_ref().is_some_and(|it| it.replacen(' ', &format!(" {}/", pod.namespace), 1) == self.name)
             };
-            Some(Vec::from_iter(cluster.pods.as_ref()?.pods.iter().filter(is_own).map(|pod| pod.uid.clone())))
+            Some(Vec::from_iter(cluster.pods.as_ref()?.pods.iter().filter(is_of_workload).map(|pod| pod.uid.clone())))
         };
         let is_deleted = now.workloads.iter().flatten().all(|it| full_name(it) != self.name);
         is_deleted || then.and_then(pods).zip(pods(now)).is_some_and(|(then, now)| then != now)
@@ -94,9 +97,9 @@ impl LeftOpen {
         match self.what {
             OpenKind::Node => now.nodes.iter().all(|node| node.name != self.name || node.kubelet == version.tag()),
             OpenKind::NewNode => {
-                let own = now.nodes.iter().find(|node| node.name == self.name);
-                own.is_none_or(|own| {
-                    now.nodes.iter().filter(|node| node.is_server()).all(|server| server.kubelet == own.kubelet)
+                let new_node = now.nodes.iter().find(|node| node.name == self.name);
+                new_node.is_none_or(|new_node| {
+                    now.nodes.iter().filter(|node| node.is_server()).all(|server| server.kubelet == new_node.kubelet)
                 })
             }
             // The facts have neither routes nor the pods of other nodes, so only a follow-up can tell.
@@ -112,8 +115,9 @@ impl LeftOpen {
                 .as_ref()
                 .is_some_and(|all| all.iter().all(|it| it.namespace != "kube-system" || it.ready >= it.desired)),
             OpenKind::AddOn | OpenKind::Chart => {
-                then.and_then(images).zip(images(now)).is_some_and(|(then, now)| then != now)
-                    || then.and_then(has_job).zip(has_job(now)) == Some((true, false))
+                let has_new_images = then.and_then(images).zip(images(now)).is_some_and(|(then, now)| then != now);
+                let is_job_gone = then.and_then(has_job) == Some(true) && has_job(now) == Some(false);
+                has_new_images || is_job_gone
             }
         }
     }

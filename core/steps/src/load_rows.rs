@@ -1,4 +1,5 @@
-//! `load-rows`
+//! The step `load-rows` is the first half of restoring an external SQL database, in which kine (K3s' etcd shim) stores the cluster in
+//! one table. It fills a second table from the backup; `exchange-rows` later switches to those rows.
 
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! `clone`
+//! The step `clone` starts an isolated copy of a server from a backup, without network or pods.
 
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};
@@ -17,7 +17,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     idempotence: Idempotence::ProbeThenDo,
     deadline: "as `backup` and `boot-backup` together",
     lasts: |sizes| (StepKind::Backup.declaration().lasts)(sizes) + (StepKind::BootBackup.declaration().lasts)(sizes),
-    request: |given| given.clone.clone().map(Op::MakeClone),
+    request: |inputs| inputs.clone.clone().map(Op::MakeClone),
     shows: &[Shown::number("keys", "{} keys"), Shown::span("took", "its API was ready after {}")],
 };
 

@@ -1,4 +1,5 @@
-//! `pre-copy`
+//! The step `pre-copy` copies K3s' `server/` directory before the stop. The step `keep` later turns that into the rollback copy, and
+//! has to write only what has changed.
 
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};

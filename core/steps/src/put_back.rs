@@ -1,4 +1,5 @@
-//! `put-back`
+//! The step `put-back` restores the previous binary and the rollback copy, which `keep` saved while K3s was stopped. The *abandoned*
+//! data is what the new version left behind. Its writes are discarded, and listed as lost.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use crate::{Applies, Declaration, Idempotence, Op, Shown, StepKind};
 pub(crate) const DECLARATION: Declaration = Declaration {
     title: "Restore the rollback copy",
     done: "Restored the rollback copy",
-    applies: Applies::ON_THE_WAY_BACK,
+    applies: Applies::ONLY_IN_ROLLBACK,
     precondition: "K3s is stopped, the configuration has the token of the rollback copy, and that copy is no older than the backup",
     effect: "exchanges `server/` and binary with the rollback copy and the previous binary; raises the revision. Audit logs and etcd snapshots stay in place",
     proof: "inodes and digests, the revision, and a list of the objects that are lost",
@@ -20,7 +21,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     idempotence: Idempotence::ProbeThenDo,
     deadline: "as `keep`",
     lasts: |sizes| (StepKind::SaveRollbackCopy.declaration().lasts)(sizes),
-    request: |given| Some(Op::PutBack(PutBack { seen: given.seen })),
+    request: |inputs| Some(Op::PutBack(PutBack { seen: inputs.seen })),
     shows: &[
         Shown::objects("lost", "{} discarded, including K3s' own").as_detail(),
         Shown::number("revision", "revisions continue above {}").as_detail(),

@@ -1,4 +1,4 @@
-//! `rebuild`
+//! The step `rebuild` builds, from a backup or a rollback copy, the `server/` directory that the step `restore` will put in place.
 
 use belay_facts::{CopyKind, Span};
 use serde::{Deserialize, Serialize};
@@ -17,9 +17,9 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     idempotence: Idempotence::ProbeThenDo,
     deadline: "60 s + slow disk",
     lasts: |sizes| Span::seconds(60) + Sizes::slow_write_time(sizes.datastore.saturating_mul(3)),
-    request: |given| {
-        let (what, run) = given.earlier.clone()?;
-        Some(Op::Rebuild(Rebuild { what, run, together: given.together.clone() }))
+    request: |inputs| {
+        let (what, run) = inputs.earlier.clone()?;
+        Some(Op::Rebuild(Rebuild { what, run, together: inputs.together.clone() }))
     },
     shows: &[
         Shown::bytes("bytes", "{}"),

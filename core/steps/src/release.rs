@@ -1,4 +1,5 @@
-//! `release`
+//! The step `release` cleans up after a rollback: it removes what `fence`, `stage` and `arm-guard` have put on the node. The step
+//! `commit` sends the same request after a successful run.
 
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};
@@ -9,7 +10,7 @@ use crate::{Applies, Declaration, Idempotence, Op, Shown};
 pub(crate) const DECLARATION: Declaration = Declaration {
     title: "Clean up",
     done: "Cleaned up",
-    applies: Applies::ON_THE_WAY_BACK,
+    applies: Applies::ONLY_IN_ROLLBACK,
     precondition: "every earlier step of the rollback is done",
     effect: "removes the interlock, boot unit, watchdog, reserved space and staged binary",
     proof: "paths of what stays on the node",

@@ -1,4 +1,5 @@
-//! `restart-operators`
+//! The step `restart-operators` tests, before the upgrade, whether each operator can start a new pod. A *copy* is an additional pod
+//! that Belay starts and deletes again.
 
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};

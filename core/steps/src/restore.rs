@@ -1,4 +1,5 @@
-//! `restore`
+//! The step `restore` replaces K3s' `server/` directory and binary with those of an earlier state, which the steps `rebuild` and
+//! `stage` have prepared.
 
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};
@@ -17,7 +18,7 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     idempotence: Idempotence::ProbeThenDo,
     deadline: "60 s + slow disk",
     lasts: |sizes| Span::seconds(60) + Sizes::slow_write_time(sizes.binary + sizes.datastore.saturating_mul(4)),
-    request: |given| Some(Op::Restore(Restore { seen: given.seen })),
+    request: |inputs| Some(Op::Restore(Restore { seen: inputs.seen })),
     shows: &[
         Shown::objects("lost", "{} changed, including K3s' own").as_detail(),
         Shown::number("revision", "revisions continue above {}").as_detail(),

@@ -1,3 +1,5 @@
+//! Ingress routes and their responses before and after an upgrade. *Site* is the identifier for an Ingress route.
+
 use std::fmt;
 
 use belay_facts::Span;

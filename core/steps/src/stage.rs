@@ -1,4 +1,4 @@
-//! `stage`
+//! The step `stage` puts the new K3s binary next to the installed one, where `swap` or `restore` later exchanges the two.
 
 use belay_facts::{Digest, K3sVersion, Span};
 use serde::{Deserialize, Serialize};
@@ -24,7 +24,9 @@ pub(crate) const DECLARATION: Declaration = Declaration {
     idempotence: Idempotence::ProbeThenDo,
     deadline: "120 s + slow disk, for 5 × the binary",
     lasts: |sizes| Span::seconds(120) + Sizes::slow_write_time(sizes.binary.saturating_mul(5)),
-    request: |given| Some(Op::Stage(Stage { artifact: given.artifact.clone()?, have: given.artifact_on_node.clone() })),
+    request: |inputs| {
+        Some(Op::Stage(Stage { artifact: inputs.artifact.clone()?, have: inputs.artifact_on_node.clone() }))
+    },
     shows: &[
         Shown::text("version", "{}"),
         Shown::digest("digest", "{}").as_detail(),

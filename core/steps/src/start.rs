@@ -1,4 +1,5 @@
-//! `start`
+//! The step `start` starts the K3s unit. The *marker* is a file in the data directory; while it exists, a systemd drop-in prevents K3s
+//! from starting.
 
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};

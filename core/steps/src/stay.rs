@@ -1,4 +1,5 @@
-//! `stay`
+//! The step `stay` keeps the clone of a rehearsal (an isolated copy of a server) running on the new version, so that the user can try
+//! it.
 
 use belay_facts::Span;
 

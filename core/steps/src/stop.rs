@@ -1,4 +1,4 @@
-//! `stop`
+//! The step `stop` stops the K3s unit. The *fence* is the lock that the step `fence` has taken on the node.
 
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};

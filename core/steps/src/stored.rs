@@ -64,7 +64,10 @@ pub fn owed_by_node(kind: StepKind, proof: &Value) -> Option<Value> {
         Backup | Restore | PutBack => Some(Value::Null),
         _ => {
             let mut proof = proof.clone();
-            proof.as_object_mut().map(|fields| fields.remove("copy"));
+            // Only the coordinator records its own copy of a backup.
+            if let Some(fields) = proof.as_object_mut() {
+                fields.remove("copy");
+            }
             Some(proof)
         }
     }

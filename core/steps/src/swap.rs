@@ -1,4 +1,7 @@
-//! `swap`
+//! The step `swap` exchanges the installed K3s binary with the new one that `stage` has put next to it. Where the plan has the step
+//! `keep`, that has just saved a rollback copy of the datastore. To undo the exchange, `swap-back` restores only the previous binary,
+//! and `put-back` restores the rollback copy too. The *marker* is a file in the data directory; while it exists, a systemd drop-in
+//! prevents K3s from starting.
 
 use belay_facts::{Digest, Span};
 use serde::{Deserialize, Serialize};

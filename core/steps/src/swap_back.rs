@@ -1,4 +1,5 @@
-//! `swap-back`
+//! The step `swap-back` undoes `swap`, the exchange of the K3s binary. Unlike `put-back`, it does not restore the rollback copy of the
+//! datastore that `keep` has saved.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +10,7 @@ use crate::{Applies, Declaration, Idempotence, Op, Shown, StepKind};
 pub(crate) const DECLARATION: Declaration = Declaration {
     title: "Restore the previous binary",
     done: "Restored the previous binary",
-    applies: Applies::ON_THE_WAY_BACK,
+    applies: Applies::ONLY_IN_ROLLBACK,
     precondition: "K3s is stopped, and the new version never ran; in mode `binary-only` it may have run, if it has not damaged the data or left a failed Helm release",
     effect: "restores the previous binary; removes the rollback copy, except in mode `binary-only`; moves away manifests that only the new version has",
     proof: "digest of the file at the binary's path",

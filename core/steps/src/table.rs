@@ -1,6 +1,10 @@
 //! The macro behind the list of steps in `lib.rs`. It generates `StepKind`, `Op` and `Proof`, so that no step can be
 //! missing in one of them.
+//!
+//! The *coordinator* is the Belay process that executes a run, and the *helper* executes its requests on a node. A few lines use
+//! `stringify!` only because a `$(...)?` group must mention the variable that decides whether the group is expanded.
 
+/// Expands to the first of one or two types.
 macro_rules! first_type {
     ($first:ident $($second:ident)?) => {
         $first

@@ -43,17 +43,17 @@ pub struct ChartReading {
 #[derive(Default)]
 pub struct ChartGate {
     /// When the `charts` health check first ran, or when the time limit for its jobs was last reset.
-    charts_asked: Option<Duration>,
+    waiting_since: Option<Duration>,
     /// How many times each job had already failed when the health check first evaluated it.
     failures: BTreeMap<String, u32>,
     /// For each chart, the last failed revision that is ignored.
     excused_revisions: BTreeMap<String, u64>,
     /// The jobs that have had to wait for the CRDs of another chart.
-    held_back: BTreeSet<String>,
+    waiting_for_crds: BTreeSet<String>,
     /// When Helm's release record of each chart first showed a bad status.
     bad_records: BTreeMap<String, Duration>,
     /// The UIDs of the jobs that Belay has deleted, for each chart.
-    repeated: BTreeMap<String, Vec<String>>,
+    deleted_jobs: BTreeMap<String, Vec<String>>,
     /// How often a rollback has retried the failed release of each job.
     retries: BTreeMap<String, usize>,
 }
@@ -61,6 +61,7 @@ pub struct ChartGate {
 /// The progress of a chart that is not installed yet.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Progress<'a> {
+    /// The installation is in progress. Each string describes the state for the user.
     Works(String),
     /// Belay waits for this chart only as long as something else makes progress.
     Stuck(String),
@@ -68,7 +69,9 @@ pub(super) enum Progress<'a> {
     Late(String),
     /// The job has finished without applying the chart, and must run again.
     Skipped(&'a ChartState),
+    /// The job keeps failing, and was not failing before the run.
     Fails(&'a ChartJob),
+    /// Helm has not applied the chart, and waiting would not help.
     Wrong(String),
 }
 
@@ -78,7 +81,7 @@ impl ChartReading {
     }
 
     /// Whether this job installs CRDs. Other charts fail until it has done so (`validate-install-crd.yaml` in K3s' Traefik chart).
-    fn has_definitions(&self, job: &str) -> bool {
+    fn installs_crds(&self, job: &str) -> bool {
         job.ends_with("-crd") && self.is_of_k3s(job)
     }
 }
@@ -92,33 +95,36 @@ impl ChartGate {
     ) -> Vec<(&'a str, Progress<'a>)> {
         let mut names: Vec<&str> =
             reading.jobs.iter().map(|it| &*it.name).chain(reading.charts.iter().map(|it| &*it.job)).collect();
-        names.sort_by_key(|name| (!reading.has_definitions(name), *name));
+        names.sort_by_key(|name| (!reading.installs_crds(name), *name));
         names.dedup();
-        let (mut found, mut lacks_definitions) = (Vec::new(), false);
+        let mut progress_by_job = Vec::new();
+        let mut are_crds_pending = false;
         for name in names {
-            let is_held_back = lacks_definitions && !reading.has_definitions(name);
+            let waits_for_crds = are_crds_pending && !reading.installs_crds(name);
             let chart = reading.charts.iter().find(|it| it.job == name);
-            let retries = chart.and_then(|chart| self.judge_revisions(chart, is_held_back));
+            let retries = chart.and_then(|chart| self.judge_revisions(chart, waits_for_crds));
             let progress = match reading.jobs.iter().find(|it| it.name == name) {
-                Some(job) => self.judge_job(job, reading, is_held_back, now),
-                None => chart.and_then(|chart| self.judge_record(chart, is_held_back, now)),
+                Some(job) => self.judge_job(job, reading, waits_for_crds, now),
+                None => chart.and_then(|chart| self.judge_record(chart, waits_for_crds, now)),
             };
             // Prefer to report a failing job, because its log has more detail.
             let progress = if matches!(progress, Some(Progress::Fails(_))) { progress } else { retries.or(progress) };
-            lacks_definitions |=
-                reading.has_definitions(name) && matches!(progress, Some(Progress::Works(_) | Progress::Skipped(_)));
-            found.extend(progress.map(|progress| (name, progress)));
+            are_crds_pending |=
+                reading.installs_crds(name) && matches!(progress, Some(Progress::Works(_) | Progress::Skipped(_)));
+            if let Some(progress) = progress {
+                progress_by_job.push((name, progress));
+            }
         }
-        found
+        progress_by_job
     }
 
     /// Detects failures from Helm's revisions. With `failurePolicy: retry`, a failed job exits with 0 and the controller replaces it at
     /// once (`entry` in k3s-io/klipper-helm), so only the revisions show the failures.
-    fn judge_revisions(&mut self, chart: &ChartState, is_held_back: bool) -> Option<Progress<'static>> {
+    fn judge_revisions(&mut self, chart: &ChartState, waits_for_crds: bool) -> Option<Progress<'static>> {
         let last = chart.failed_revisions.last().copied().unwrap_or(0);
         let excused = self.excused_revisions.entry(chart.job.clone()).or_insert(last);
         // After a reinstallation, revision numbers start at 1 again.
-        if is_held_back || last < *excused {
+        if waits_for_crds || last < *excused {
             *excused = last;
         }
         let failures = chart.failed_revisions.iter().filter(|number| **number > *excused).count();
@@ -127,45 +133,52 @@ impl ChartGate {
         (failures >= FAILURES as usize).then_some(Progress::Wrong(says))
     }
 
+    /// The progress of a chart whose job has not succeeded. `None` if the job is exempt because of its state before the run.
     fn judge_job<'a>(
         &mut self,
         job: &'a ChartJob,
         reading: &ChartReading,
-        is_held_back: bool,
+        waits_for_crds: bool,
         now: Duration,
     ) -> Option<Progress<'a>> {
         self.bad_records.remove(&job.name);
-        let was_held_back = self.held_back.remove(&job.name);
-        self.held_back.extend(is_held_back.then(|| job.name.clone()));
-        if was_held_back && !is_held_back {
-            self.charts_asked = Some(now);
+        let waited_for_crds = self.waiting_for_crds.remove(&job.name);
+        if waits_for_crds {
+            self.waiting_for_crds.insert(job.name.clone());
+        }
+        if waited_for_crds && !waits_for_crds {
+            self.waiting_since = Some(now);
         }
         let is_late = self.waited_for_charts(now) >= JOB_PATIENCE;
         // An attempt that is running now also started too early, so its failure is ignored too.
         let excused = job.failures + u32::from(job.waits.is_empty());
-        let first = self.failures.entry(job.name.clone()).or_insert(job.failures);
-        if is_held_back || was_held_back {
-            *first = excused;
-        } else if excused < *first {
+        let ignored_failures = self.failures.entry(job.name.clone()).or_insert(job.failures);
+        if waits_for_crds || waited_for_crds {
+            *ignored_failures = excused;
+        } else if excused < *ignored_failures {
             // K3s has recreated the job.
-            *first = job.failures;
+            *ignored_failures = job.failures;
         }
-        let fails = job.given_up || job.failures.saturating_sub(*first) >= if is_late { 1 } else { FAILURES };
+        let failure_limit = if is_late { 1 } else { FAILURES };
+        let is_failing = job.given_up || job.failures.saturating_sub(*ignored_failures) >= failure_limit;
         let says = format!("Helm job {} has not finished", job.name);
-        let works = ["CrashLoopBackOff", "ContainerCreating"].iter().any(|it| job.waits.starts_with(it))
+        let is_active = ["CrashLoopBackOff", "ContainerCreating"].iter().any(|it| job.waits.starts_with(it))
             || job.waits.is_empty();
         Some(match reading.before.iter().find(|earlier| earlier.name == job.name) {
-            earlier if fails && earlier.is_none_or(|it| it.failures == 0 && !it.given_up) => Progress::Fails(job),
+            earlier if is_failing && earlier.is_none_or(|it| it.failures == 0 && !it.given_up) => Progress::Fails(job),
             Some(_) => return None,
-            None if works && !is_late => Progress::Works(says),
-            None if works && !reading.is_of_k3s(&job.name) => Progress::Late(says),
+            None if is_active && !is_late => Progress::Works(says),
+            None if is_active && !reading.is_of_k3s(&job.name) => Progress::Late(says),
             None => Progress::Stuck(says),
         })
     }
 
-    fn judge_record<'a>(&mut self, chart: &'a ChartState, is_held_back: bool, now: Duration) -> Option<Progress<'a>> {
+    /// The progress of a chart without an unfinished job, according to Helm's release record. `None` if it is installed.
+    fn judge_record<'a>(&mut self, chart: &'a ChartState, waits_for_crds: bool, now: Duration) -> Option<Progress<'a>> {
         let waited = self.waited_for_charts(now);
-        if let Some(status) = chart.bad_record.as_ref().filter(|_| !chart.has_old_job) {
+        if !chart.has_old_job
+            && let Some(status) = chart.bad_record.as_ref()
+        {
             let error = if chart.error.is_empty() { String::new() } else { format!(": {}", shorten(&chart.error)) };
             let says =
                 format!("Helm's job for the chart {} finished, but the release status is {status}{error}", chart.name);
@@ -184,27 +197,28 @@ impl ChartGate {
                 return None;
             }
         }
-        let deleted = self.repeated.get(&chart.job).map(Vec::as_slice).unwrap_or_default();
+        let deleted = self.deleted_jobs.get(&chart.job).map(Vec::as_slice).unwrap_or_default();
         let has_ended = chart.ended_job.as_ref().is_some_and(|uid| !deleted.contains(uid) || waited >= GONE_WITHIN);
         let says = format!("K3s has not started installing the chart {}", chart.name);
-        Some(match has_ended && !chart.has_old_job && !is_held_back {
+        let was_skipped = has_ended && !chart.has_old_job && !waits_for_crds;
+        Some(match was_skipped {
             true if deleted.len() < REPEATS && waited < 2 * JOB_PATIENCE => Progress::Skipped(chart),
             true => Progress::Wrong(describe_skipped(chart)),
-            false if waited < JOB_PATIENCE || is_held_back => Progress::Works(says),
+            false if waited < JOB_PATIENCE || waits_for_crds => Progress::Works(says),
             false if chart.is_on_servers => Progress::Wrong(says),
             false => Progress::Late(says),
         })
     }
 
     fn waited_for_charts(&mut self, now: Duration) -> Duration {
-        now.saturating_sub(*self.charts_asked.get_or_insert(now))
+        now.saturating_sub(*self.waiting_since.get_or_insert(now))
     }
 
     pub fn note_retry(&mut self, job: &str, now: Duration) {
         *self.retries.entry(job.to_owned()).or_default() += 1;
         self.failures.insert(job.to_owned(), 0);
         self.bad_records.remove(job);
-        self.charts_asked = Some(now);
+        self.waiting_since = Some(now);
     }
 
     /// Whether a rollback may delete the failed revisions of this job's release, and run the job once more. The first job of the
@@ -223,10 +237,10 @@ impl ChartGate {
 
     /// Records that the chart's job is rerun. The new job gets the full time limit, and all of its failures count.
     pub fn note_repeat(&mut self, chart: &ChartState, now: Duration) {
-        self.repeated.entry(chart.job.clone()).or_default().extend(chart.ended_job.clone());
+        self.deleted_jobs.entry(chart.job.clone()).or_default().extend(chart.ended_job.clone());
         self.failures.insert(chart.job.clone(), 0);
-        self.held_back.remove(&chart.job);
-        self.charts_asked = Some(now);
+        self.waiting_for_crds.remove(&chart.job);
+        self.waiting_since = Some(now);
     }
 }
 

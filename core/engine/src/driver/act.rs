@@ -34,7 +34,8 @@ pub enum Act {
     Reopen { times: u32, fault: Fault },
     /// Wait a moment, because other nodes come first. [`Answer::Done`]
     Wait,
-    /// Take over the node's fence, then read the node's history of the run. [`Answer::NodeMemory`]
+    /// Take over the node's fence (its lock against other coordinators), then read the node's history of the run.
+    /// [`Answer::NodeMemory`]
     AskNode,
     /// Do nothing more, because another process holds the node.
     Leave { why: String },

@@ -1,4 +1,7 @@
 //! How a resumed run adopts the steps that its node took on its own.
+//!
+//! A node can roll back without the coordinator, at boot or through its watchdog. To *adopt* those steps is to write them into the
+//! coordinator's journal: first the decision to roll back, then the watchdog's message, then the steps.
 
 use std::collections::VecDeque;
 
@@ -13,9 +16,10 @@ use crate::{Event, Fault, FaultKind, NodeHistory, ProbeState, RunState};
 pub(super) struct Adoption {
     history: NodeHistory,
     /// Whether the rollback had already started before this coordinator resumed the run.
-    had_turned: bool,
-    turns_done: bool,
-    noted: bool,
+    was_rolling_back: bool,
+    /// Whether the journal has every rollback decision that the node knows of.
+    has_adopted_decisions: bool,
+    has_noted_watchdog: bool,
     /// The step that shows whether the node has rolled back.
     undo: Option<Step>,
     /// The records still to be journalled for what the node did.
@@ -47,9 +51,9 @@ impl Driver {
         self.lost_connections = 0;
         self.adoption = Some(Adoption {
             history,
-            had_turned: state.turn().is_some(),
-            turns_done: false,
-            noted: false,
+            was_rolling_back: state.turn().is_some(),
+            has_adopted_decisions: false,
+            has_noted_watchdog: false,
             undo: None,
             events: VecDeque::new(),
             says: String::new(),
@@ -63,27 +67,27 @@ impl Driver {
     pub(super) fn continue_adoption(&mut self, plan: &NodePlan, state: &RunState, now: Circumstances<'_>) -> Act {
         let Some(adoption) = &mut self.adoption else { return self.next_command(plan, state, now) };
         let history = &adoption.history;
-        if !adoption.turns_done
+        if !adoption.has_adopted_decisions
             && let Some(event) = state.adopted_turn(plan, history)
         {
             return match event {
                 // The node does not know of this rollback yet.
                 Event::Turn { reached, cause } if !history.turned && history.ended.is_none() => {
-                    self.begin_turn(plan, reached, cause)
+                    self.begin_rollback(plan, reached, cause)
                 }
-                known => self.enter(Phase::Adopt, Act::Journal(known)),
+                event => self.enter(Phase::Adopt, Act::Journal(event)),
             };
         }
-        adoption.turns_done = true;
-        if !std::mem::replace(&mut adoption.noted, true)
-            && adoption.had_turned
+        adoption.has_adopted_decisions = true;
+        if !std::mem::replace(&mut adoption.has_noted_watchdog, true)
+            && adoption.was_rolling_back
             && let Some(says) = adoption.history.guard.clone()
         {
             return self.enter(Phase::Adopt, Act::NoteOnce(says));
         }
-        let released = adoption.history.ended.is_some() && adoption.history.guard.is_some();
+        let ended_by_watchdog = adoption.history.ended.is_some() && adoption.history.guard.is_some();
         let Some(undo) = adoption.undo.clone() else {
-            let Some(undo) = state.undo_to_adopt(plan, released) else {
+            let Some(undo) = state.undo_to_adopt(plan, ended_by_watchdog) else {
                 self.adoption = None;
                 return self.next_command(plan, state, now);
             };
@@ -92,7 +96,7 @@ impl Driver {
         };
         match adoption.events.pop_front() {
             // The intent is journalled, so the node can now make the `undo` step durable and record it.
-            Some(Event::Probed { step, says, .. }) if step == undo.id && !released => {
+            Some(Event::Probed { step, says, .. }) if step == undo.id && !ended_by_watchdog => {
                 adoption.says = says;
                 self.enter(Phase::FindOut(undo.clone()), Act::FindOut(undo))
             }
@@ -114,8 +118,8 @@ impl Driver {
         found: Result<Finding, Fault>,
     ) -> Act {
         if let (Some(adoption), Ok((ProbeState::Done, proof, _))) = (&mut self.adoption, found) {
-            let released = adoption.history.ended.is_some() && adoption.history.guard.is_some();
-            adoption.events = state.adopted_steps(plan, &undo, &proof, released).into();
+            let ended_by_watchdog = adoption.history.ended.is_some() && adoption.history.guard.is_some();
+            adoption.events = state.adopted_steps(plan, &undo, &proof, ended_by_watchdog).into();
         } else {
             self.adoption = None;
         }

@@ -27,7 +27,7 @@ pub struct NodeHistory {
 }
 
 /// The message in the records of steps that the node took on its own.
-const BY_ITSELF: &str = "the node did this automatically, at boot or after losing contact with Belay";
+const DONE_BY_NODE: &str = "the node did this automatically, at boot or after losing contact with Belay";
 
 impl NodeHistory {
     /// How far the run has gone on the node.
@@ -46,10 +46,11 @@ impl RunState {
     /// follow.
     #[must_use]
     pub fn adopted_turn(&self, plan: &NodePlan, history: &NodeHistory) -> Option<Event> {
-        // A run that cannot roll back continues from the node's current state.
-        let is_possible =
-            |event: &Event| !matches!(event, Event::Turn { reached, .. } if !plan.can_go_back_from(*reached));
-        self.turn_from_history(plan, history).filter(is_possible)
+        match self.turn_from_history(plan, history)? {
+            // A run that cannot roll back continues from the node's current state.
+            Event::Turn { reached, .. } if !plan.can_go_back_from(reached) => None,
+            event => Some(event),
+        }
     }
 
     fn turn_from_history(&self, plan: &NodePlan, history: &NodeHistory) -> Option<Event> {
@@ -70,66 +71,80 @@ impl RunState {
             if history.ended.is_some() && history.guard.is_some() {
                 return Some(turn(Reached::Prepared, ""));
             }
-            let own = self.reached(plan);
+            let reached_in_journal = self.reached(plan);
             // The watchdog rolls back only while that is possible, so the node never received the request that makes it impossible.
-            let reached = if history.turned && !plan.can_go_back_from(own) {
+            let reached = if history.turned && !plan.can_go_back_from(reached_in_journal) {
                 history.reached()
             } else {
-                own.max(history.reached())
+                reached_in_journal.max(history.reached())
             };
             // This journal is an older copy and lacks the later steps, so the run can only roll back.
-            if reached > own && history.ended.is_none() {
+            if reached > reached_in_journal && history.ended.is_none() {
                 return Some(turn(
                     reached,
                     "another Belay process continued this run, and its steps are missing from this journal",
                 ));
             }
             // If its disk was full, the node could not record the decision, but it may still have restored the rollback copy.
-            let back = history.turned || history.put_back;
+            let is_rolling_back = history.turned || history.put_back;
             let reason = "the rollback had started on the node before the Belay process was killed";
-            return (back && reached > Reached::Prepared).then(|| turn(reached, reason));
+            return (is_rolling_back && reached > Reached::Prepared).then(|| turn(reached, reason));
         };
-        let knows_second_turn = history.turned && history.class == plan.class_from(Reached::SwappedBack);
-        let turned_again = plan.has_second_way_back_from(*from) && (knows_second_turn || history.put_back);
+        let knows_second_rollback = history.turned && history.class == plan.class_from(Reached::SwappedBack);
+        let has_second_rollback = plan.has_second_way_back_from(*from) && (knows_second_rollback || history.put_back);
         let reason = "restoring the rollback copy had been requested or completed before the run was resumed";
-        turned_again.then(|| turn(Reached::SwappedBack, reason))
+        has_second_rollback.then(|| turn(Reached::SwappedBack, reason))
     }
 
-    /// The rollback step that shows whether the node has rolled back. `None` if the journal already says so. `released` means that the
-    /// node's watchdog has ended the run, so the node takes no further step for it, not even `start`.
+    /// The rollback step that shows whether the node has rolled back. `None` if the journal already says so. `ended_by_watchdog` means
+    /// that the node's watchdog has ended the run, so the node takes no further step for it, not even `start`.
     #[must_use]
-    pub fn undo_to_adopt(&self, plan: &NodePlan, released: bool) -> Option<Step> {
+    pub fn undo_to_adopt(&self, plan: &NodePlan, ended_by_watchdog: bool) -> Option<Step> {
         let (reached, _) = self.turn.as_ref()?;
-        let way = plan.inverse(*reached);
+        let rollback_steps = plan.inverse(*reached);
         let is_open = |step: &Step| !self.is_done(&step.id);
-        let start_is_open = released && way.iter().any(|step| step.kind == StepKind::Start && is_open(step));
+        let start_is_open =
+            ended_by_watchdog && rollback_steps.iter().any(|step| step.kind == StepKind::Start && is_open(step));
         let is_undo = |step: &Step| matches!(step.kind, StepKind::PutBack | StepKind::SwapBack);
-        way.into_iter().find(is_undo).filter(|step| start_is_open || is_open(step))
+        rollback_steps.into_iter().find(is_undo).filter(|step| start_is_open || is_open(step))
     }
 
     /// The records for a rollback that the node performed on its own, up to and including the `undo` step with the node's result.
-    /// `released` means that the watchdog has ended the run without ever stopping K3s, so `start` counts as done too.
+    /// `ended_by_watchdog` means that the watchdog has ended the run without ever stopping K3s, so `start` counts as done too.
     #[must_use]
-    pub fn adopted_steps(&self, plan: &NodePlan, undo: &Step, proof: &Value, released: bool) -> Vec<Event> {
+    pub fn adopted_steps(&self, plan: &NodePlan, undo: &Step, proof: &Value, ended_by_watchdog: bool) -> Vec<Event> {
         let Some((reached, _)) = &self.turn else { return Vec::new() };
-        let way = plan.inverse(*reached);
-        let done = way.iter().take_while(|step| step.id != undo.id).map(|step| (step, Value::Null));
-        let start = way.iter().filter(|step| released && step.kind == StepKind::Start).map(|step| (step, Value::Null));
+        let rollback_steps = plan.inverse(*reached);
+        let steps_before_undo =
+            rollback_steps.iter().take_while(|step| step.id != undo.id).map(|step| (step, Value::Null));
+        let start = rollback_steps
+            .iter()
+            .filter(|step| ended_by_watchdog && step.kind == StepKind::Start)
+            .map(|step| (step, Value::Null));
         let mut events = Vec::new();
         // A step that has exhausted its attempts needs manual intervention first, even if the node has completed it.
-        let is_used_up = |step: &&Step| !self.is_done(&step.id) && self.tries(&step.id) >= MAX_TRIES;
-        if way.iter().take_while(|step| step.id != undo.id).chain([undo]).any(|step| is_used_up(&step)) {
+        let has_exhausted_attempts = |step: &&Step| !self.is_done(&step.id) && self.tries(&step.id) >= MAX_TRIES;
+        if rollback_steps
+            .iter()
+            .take_while(|step| step.id != undo.id)
+            .chain([undo])
+            .any(|step| has_exhausted_attempts(&step))
+        {
             return events;
         }
-        for (step, proof) in done.chain([(undo, proof.clone())]).chain(start) {
+        for (step, proof) in steps_before_undo.chain([(undo, proof.clone())]).chain(start) {
             if self.is_done(&step.id) {
                 continue;
             }
             if *self.step(&step.id) != StepState::Intended {
                 events.push(Event::Intent { step: step.id.clone(), attempt: self.tries(&step.id) + 1 });
             }
-            let (step, says) = (step.id.clone(), BY_ITSELF.to_owned());
-            events.push(Event::Probed { step, state: ProbeState::Done, proof, says });
+            events.push(Event::Probed {
+                step: step.id.clone(),
+                state: ProbeState::Done,
+                proof,
+                says: DONE_BY_NODE.to_owned(),
+            });
         }
         events
     }

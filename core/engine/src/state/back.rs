@@ -1,5 +1,8 @@
 //! Decisions during a rollback: which steps are repeated, and when to restore the rollback copy because the previous binary was not
 //! enough.
+//!
+//! The step `swap-back` restores only the previous binary. `put-back` also restores the rollback copy of the datastore, which discards
+//! later writes. In mode `binary-only`, the first rollback uses `swap-back`, and a *second rollback* with `put-back` may follow.
 
 use belay_facts::ErrorCode;
 use belay_plan::{GateName, NodePlan, Reached, Step, StepKind};
@@ -10,7 +13,7 @@ use crate::{Command, EndState, Fault, FaultKind, MAX_TRIES, TurnCause};
 
 impl RunState {
     /// Starts the planned rollback after the last step of a run on a clone.
-    pub(super) fn turn_as_planned(&self, plan: &NodePlan) -> Command {
+    pub(super) fn start_planned_rollback(&self, plan: &NodePlan) -> Command {
         let cause = TurnCause { asked: true, ..TurnCause::new(ErrorCode::RolledBack, "the rollback is tested too") };
         Command::Turn { reached: self.reached(plan), cause }
     }
@@ -19,11 +22,11 @@ impl RunState {
     /// so what these steps observed is no longer true.
     pub(super) fn rewind(&mut self, plan: &NodePlan, step: &str, fault: &Fault) {
         use StepKind::{Hold, PutBack, Restore, SaveRollbackCopy, Stop, Swap, SwapBack};
-        let back = self.turn.as_ref().map(|(reached, _)| plan.inverse(*reached)).unwrap_or_default();
-        let ways = [plan.steps().cloned().collect(), back];
-        let Some(way) = ways.iter().find(|way| way.iter().any(|s| s.id == step)) else { return };
-        let Some(stale) = way.iter().find(|s| s.id == step) else { return };
-        let again: &[StepKind] = match stale.kind {
+        let rollback_steps = self.turn.as_ref().map(|(reached, _)| plan.inverse(*reached)).unwrap_or_default();
+        let sequences = [plan.steps().cloned().collect(), rollback_steps];
+        let Some(sequence) = sequences.iter().find(|sequence| sequence.iter().any(|s| s.id == step)) else { return };
+        let Some(stale_step) = sequence.iter().find(|s| s.id == step) else { return };
+        let kinds_to_repeat: &[StepKind] = match stale_step.kind {
             SaveRollbackCopy | Swap | Restore => &[Stop, SaveRollbackCopy, Swap, Restore],
             PutBack => &[Stop, PutBack],
             Hold => &[Stop, Hold],
@@ -40,8 +43,11 @@ impl RunState {
             self.steps.insert(step.to_owned(), StepState::Failed { fault: fault.clone() });
             return;
         }
-        let ids: Vec<String> =
-            way.iter().filter(|s| s.node == stale.node && again.contains(&s.kind)).map(|s| s.id.clone()).collect();
+        let ids: Vec<String> = sequence
+            .iter()
+            .filter(|s| s.node == stale_step.node && kinds_to_repeat.contains(&s.kind))
+            .map(|s| s.id.clone())
+            .collect();
         self.steps.extend(ids.into_iter().map(|id| (id, StepState::Pending)));
     }
 
@@ -49,35 +55,35 @@ impl RunState {
     /// administrator may have done so. The run then counts as `Started`, so that the rollback copy can be restored next. The steps
     /// before `swap-back` count as done, because K3s is stopped.
     pub(super) fn note_if_new_version_ran(&mut self, plan: &NodePlan, step: &str) {
-        let ran = self.stored_proof(step).is_some_and(belay_steps::stored::has_new_version_run);
+        let has_new_version_run = self.stored_proof(step).is_some_and(belay_steps::stored::has_new_version_run);
         let is_swap_back = || plan.any_step(step).is_some_and(|step| step.kind == StepKind::SwapBack);
         let Some((reached @ Reached::Stopped, _)) = &mut self.turn else { return };
-        if !ran || !is_swap_back() || !plan.has_second_way_back_from(Reached::Started) {
+        if !has_new_version_run || !is_swap_back() || !plan.has_second_way_back_from(Reached::Started) {
             return;
         }
         *reached = Reached::Started;
-        let way = plan.inverse(Reached::Started);
-        for earlier in way.into_iter().take_while(|other| other.id != step) {
+        let sequence = plan.inverse(Reached::Started);
+        for earlier in sequence.into_iter().take_while(|other| other.id != step) {
             self.steps.entry(earlier.id).or_insert(StepState::Done { proof: Value::Null });
         }
     }
 
     /// Decides what follows a failed rollback step: a retry if that can help, otherwise the second rollback if the plan has one,
     /// otherwise manual intervention.
-    pub(super) fn failed_back(&self, plan: &NodePlan, step: Step, fault: &Fault) -> Command {
+    pub(super) fn after_failed_rollback_step(&self, plan: &NodePlan, step: Step, fault: &Fault) -> Command {
         let why = format!("{}: {}", step.id, fault.message);
-        let again = fault.kind.is_worth_retrying() && self.tries(&step.id) < MAX_TRIES;
+        let can_retry = fault.kind.is_worth_retrying() && self.tries(&step.id) < MAX_TRIES;
         if fault.kind.is_worth_retrying()
-            && (!again || self.is_final(plan, &step, fault))
-            && let Some(turn) = self.turn_to_stopped_copy(plan, &step, &why, Some(fault))
+            && (!can_retry || self.is_retry_pointless(plan, &step, fault))
+            && let Some(turn) = self.start_second_rollback(plan, &step, &why, Some(fault))
         {
             return turn;
         }
-        if again { self.begin_step(plan, step) } else { Command::End { state: EndState::NeedsHuman, why } }
+        if can_retry { self.begin_step(plan, step) } else { Command::End { state: EndState::NeedsHuman, why } }
     }
 
     /// Whether another attempt would only prolong the outage.
-    fn is_final(&self, plan: &NodePlan, step: &Step, fault: &Fault) -> bool {
+    fn is_retry_pointless(&self, plan: &NodePlan, step: &Step, fault: &Fault) -> bool {
         match (step.kind, fault.kind) {
             (StepKind::SwapBack, FaultKind::Refused) => plan.verifies_data,
             // K3s may exit once on a busy node, and then stay up.
@@ -90,13 +96,13 @@ impl RunState {
 
     /// Whether this failure suggests that the old version cannot serve the data. Only then is it worth discarding writes.
     fn may_be_about_data(&self, plan: &NodePlan, step: &Step, fault: Option<&Fault>) -> bool {
-        let is_no = fault.is_some_and(|fault| fault.kind == FaultKind::GateNo);
+        let has_check_failed = fault.is_some_and(|fault| fault.kind == FaultKind::GateNo);
         match (step.kind, self.failed_gates.get(&step.id)) {
             (StepKind::SwapBack, _) => true,
-            // That version did not run steadily before this manual rollback either.
+            // A manual rollback has no baseline if K3s was already unstable before the run, so the failure says nothing new.
             _ if !plan.has_step(StepKind::Baseline) => false,
             (StepKind::Start, _) => true,
-            (StepKind::Gate, None | Some(GateName::Datastore)) => is_no,
+            (StepKind::Gate, None | Some(GateName::Datastore)) => has_check_failed,
             (StepKind::Gate, Some(gate)) => {
                 matches!(gate, GateName::Identity | GateName::Invocation | GateName::Readyz)
             }
@@ -106,14 +112,14 @@ impl RunState {
 
     /// Starts the second rollback, in which `put-back` restores the rollback copy because `swap-back` did not help. `None` if the plan
     /// has no second rollback, or if `release` failed, because that may already have removed the copy.
-    pub(super) fn turn_to_stopped_copy(
+    pub(super) fn start_second_rollback(
         &self,
         plan: &NodePlan,
         step: &Step,
         why: &str,
         fault: Option<&Fault>,
     ) -> Option<Command> {
-        let (reached, turned) = self.turn.as_ref()?;
+        let (reached, first_cause) = self.turn.as_ref()?;
         if !plan.has_second_way_back_from(*reached) || step.kind == StepKind::Cleanup {
             return None;
         }
@@ -123,7 +129,7 @@ impl RunState {
         let code = fault.map_or(ErrorCode::Interrupted, |fault| fault.code);
         let cause = TurnCause {
             step: Some(step.id.clone()),
-            asked: turned.asked,
+            asked: first_cause.asked,
             fault: fault.cloned(),
             ..TurnCause::new(code, why)
         };

@@ -9,7 +9,7 @@ impl RunState {
     /// Decides between a retry and manual intervention. The run does not roll back, because all health checks have passed and the node
     /// may already have ended the run, in which case it refuses every other step. Once the user has removed the cause, a resume retries
     /// the commit.
-    pub(super) fn failed_commit(&self, plan: &NodePlan, step: Step, fault: &Fault) -> Command {
+    pub(super) fn after_failed_commit(&self, plan: &NodePlan, step: Step, fault: &Fault) -> Command {
         if fault.kind.is_worth_retrying() && self.tries(&step.id) < MAX_TRIES {
             return self.begin_step(plan, step);
         }

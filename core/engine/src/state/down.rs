@@ -24,22 +24,22 @@ impl RunState {
             return false;
         }
         let forward: Vec<Step> = plan.steps().cloned().collect();
-        let stopped = |way: &[Step]| way.iter().any(|s| s.kind == StepKind::Stop && self.tries(&s.id) > 0);
-        let started = |way: &[Step]| {
-            let mut starts = way.iter().filter(|step| step.kind == StepKind::Start).peekable();
+        let has_begun_stop = |steps: &[Step]| steps.iter().any(|s| s.kind == StepKind::Stop && self.tries(&s.id) > 0);
+        let has_finished_start = |steps: &[Step]| {
+            let mut starts = steps.iter().filter(|step| step.kind == StepKind::Start).peekable();
             starts.peek().is_some() && starts.all(|step| matches!(self.step(&step.id), StepState::Done { .. }))
         };
         match &self.turn {
-            None => stopped(&forward) && !started(&forward),
+            None => has_begun_stop(&forward) && !has_finished_start(&forward),
             Some((reached, _)) => {
-                let back = plan.inverse(*reached);
-                let down = if back.iter().any(|step| step.kind == StepKind::Stop) {
+                let rollback = plan.inverse(*reached);
+                let went_down = if rollback.iter().any(|step| step.kind == StepKind::Stop) {
                     // Until the rollback begins its own `stop`, K3s is in the state in which the forward steps left it.
-                    stopped(&back) || !started(&forward)
+                    has_begun_stop(&rollback) || !has_finished_start(&forward)
                 } else {
-                    stopped(&forward)
+                    has_begun_stop(&forward)
                 };
-                down && !started(&back)
+                went_down && !has_finished_start(&rollback)
             }
         }
     }

@@ -10,16 +10,16 @@ use crate::{Command, EndState, Fault, FaultKind, MAX_TRIES};
 impl RunState {
     /// Decides what follows a failed step: a retry if that can help, otherwise manual intervention. If a health check failed, K3s stays
     /// up, because that is still better than a server that cannot start.
-    pub(super) fn failed_onward(&self, plan: &NodePlan, step: Step, fault: &Fault) -> Command {
-        let is_gate = matches!(step.kind, StepKind::Gate | StepKind::Soak);
+    pub(super) fn after_failure_without_rollback(&self, plan: &NodePlan, step: Step, fault: &Fault) -> Command {
+        let is_health_check = matches!(step.kind, StepKind::Gate | StepKind::Soak);
         if fault.kind.is_worth_retrying()
             && fault.kind != FaultKind::GateNo
-            && !is_gate
+            && !is_health_check
             && self.tries(&step.id) < MAX_TRIES
         {
             return self.begin_step(plan, step);
         }
-        let consequence = match (plan.way_back.class, is_gate) {
+        let consequence = match (plan.way_back.class, is_health_check) {
             _ if plan.goal == Goal::Reboot => "Belay cannot undo a reboot, so no further node is rebooted",
             _ if step.kind == StepKind::ExchangeRows => {
                 "the database contains either all old rows or all new rows, and all servers stay down"

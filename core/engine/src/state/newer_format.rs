@@ -25,7 +25,7 @@ impl RunState {
         let unknown = match &record.event {
             Event::Unknown(unknown) => match unknown.needed_to_continue() {
                 None => return true,
-                binds => binds,
+                needed_item => needed_item,
             },
             Event::Intent { step, .. } if plan.any_step(step).is_none() => Some(format!("the step {step}")),
             _ => None,

@@ -5,11 +5,11 @@ use belay_plan::{NodePlan, Reached, Step, StepKind};
 
 use super::{RunState, StepState};
 use crate::FaultKind;
-use crate::cluster::{FIRST_OF_TURN, GIVE_UP_DATA};
+use crate::cluster::{STEPS_THAT_DISCARD_DATA, STEPS_THAT_END_PREPARATION};
 
 impl RunState {
     /// Whether this run may hold the node: `fence` was begun, and the node did not refuse it because of another run.
-    pub(super) fn took_the_node(&self, plan: &NodePlan) -> bool {
+    pub(super) fn may_hold_node(&self, plan: &NodePlan) -> bool {
         plan.steps().filter(|step| step.kind == StepKind::Fence).any(|step| match self.step(&step.id) {
             StepState::Pending => self.begun.contains(&step.id),
             StepState::Failed { fault } => fault.kind != FaultKind::Refused,
@@ -25,9 +25,9 @@ impl RunState {
 
     /// Whether this node has left the preparation phase, which all nodes go through together.
     #[must_use]
-    pub fn has_begun_turn(&self, node: &str) -> bool {
+    pub fn has_left_preparation(&self, node: &str) -> bool {
         let mut kinds = self.begun.iter().filter_map(|id| id.strip_prefix(node)?.strip_prefix('.'));
-        kinds.any(|name| FIRST_OF_TURN.iter().any(|kind| kind.name() == name))
+        kinds.any(|name| STEPS_THAT_END_PREPARATION.iter().any(|kind| kind.name() == name))
     }
 
     /// Whether the node may have rebooted for this run.
@@ -48,16 +48,20 @@ impl RunState {
     #[must_use]
     pub fn reached(&self, plan: &NodePlan) -> Reached {
         let is_done = |step: &Step| matches!(self.step(&step.id), StepState::Done { .. });
-        let begun = |kind| {
-            let counts = |step: &Step| {
+        let has_begun_kind = |kind| {
+            let has_begun = |step: &Step| {
                 if mutated(Mutant::ReachedByOutcome) { is_done(step) } else { self.begun.contains(&step.id) }
             };
-            plan.steps().any(|step| step.kind == kind && counts(step))
+            plan.steps().any(|step| step.kind == kind && has_begun(step))
         };
         // `restore` replaces the data, so once it has started, a rollback needs the rollback copy.
-        if [StepKind::Start, StepKind::Crash, StepKind::Reboot].into_iter().chain(GIVE_UP_DATA).any(begun) {
+        if [StepKind::Start, StepKind::Crash, StepKind::Reboot]
+            .into_iter()
+            .chain(STEPS_THAT_DISCARD_DATA)
+            .any(has_begun_kind)
+        {
             Reached::Started
-        } else if begun(StepKind::Stop) {
+        } else if has_begun_kind(StepKind::Stop) {
             Reached::Stopped
         } else {
             Reached::Prepared

@@ -67,22 +67,22 @@ pub(crate) fn digest_of(mut plan: Value) -> Digest {
 /// Removes unknown health checks from a step and returns whether this version knows the rest of it.
 fn keep_known_parts(step: &mut Value, unknown: &mut Vec<String>) -> bool {
     let id = step.get("id").map(plain_text).unwrap_or_default();
-    for asked in ["gates", "not-asked"] {
-        if let Some(gates) = step.get_mut(asked).and_then(Value::as_array_mut) {
+    for field in ["gates", "not-asked"] {
+        if let Some(gates) = step.get_mut(field).and_then(Value::as_array_mut) {
             gates.retain(|gate| {
-                let known = GateName::deserialize(gate).is_ok();
-                if !known {
+                let is_known = GateName::deserialize(gate).is_ok();
+                if !is_known {
                     unknown.push(format!("the health check {} of the step {id}", plain_text(gate)));
                 }
-                known
+                is_known
             });
         }
     }
-    let known = Step::deserialize(&*step).is_ok();
-    if !known {
+    let is_known = Step::deserialize(&*step).is_ok();
+    if !is_known {
         unknown.push(format!("the step {id}"));
     }
-    known
+    is_known
 }
 
 /// Collects the fields that are in the file but not in the plan that was read from it.

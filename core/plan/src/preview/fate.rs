@@ -1,3 +1,5 @@
+//! Predicts the *fate* of a workload: whether its pods keep running, restart, or are replaced during an upgrade.
+
 use belay_checks::{Finding, Knowledge, Verdict};
 use belay_facts::{HeldLease, K3sVersion, NodeFacts, Span};
 use serde::{Deserialize, Serialize};
@@ -30,8 +32,8 @@ pub(super) struct Judge<'a> {
 
 /// The worst fate that findings predict for all pods of the node, with these findings as the reason.
 pub(super) fn fate_of_all_pods(findings: &[Finding], knowledge: &Knowledge) -> Option<(Fate, String)> {
-    let restarting = |finding: &&Finding| knowledge.rule(&finding.rule).is_some_and(|rule| rule.restarts_pods);
-    let found: Vec<&Finding> = findings.iter().filter(restarting).collect();
+    let restarts_pods = |finding: &&Finding| knowledge.rule(&finding.rule).is_some_and(|rule| rule.restarts_pods);
+    let found: Vec<&Finding> = findings.iter().filter(restarts_pods).collect();
     let is_certain = |finding: &&&Finding| finding.verdict == Verdict::Yes;
     let fate = if found.iter().any(|finding| is_certain(&finding)) { Fate::Restarts } else { Fate::MayRestart };
     let reasons = found.iter().filter(|finding| fate == Fate::MayRestart || is_certain(finding));
@@ -57,13 +59,14 @@ impl Judge<'_> {
     /// belongs to the user.
     fn fate_of_packaged(&self, workload: &str) -> Option<(Fate, String)> {
         let to = self.to;
-        let balancers = self.node.config.last("servicelb-namespace").unwrap_or("kube-system");
+        let balancer_namespace = self.node.config.last("servicelb-namespace").unwrap_or("kube-system");
         if workload.strip_prefix("Job kube-system/").is_some_and(|job| job.starts_with("helm-install-")) {
             let why = "it needs the API and fails while the API is down; K3s then runs it again";
             return Some((Fate::MayRestart, why.to_owned()));
         }
-        let is_balancer = |name: &str| name.strip_prefix(balancers).is_some_and(|name| name.starts_with("/svclb-"));
-        let item = match workload {
+        let is_balancer =
+            |name: &str| name.strip_prefix(balancer_namespace).is_some_and(|name| name.starts_with("/svclb-"));
+        let component = match workload {
             "Deployment kube-system/coredns" => "coredns",
             "Deployment kube-system/local-path-provisioner" => "local-storage",
             "Deployment kube-system/metrics-server" => "metrics-server",
@@ -72,7 +75,7 @@ impl Judge<'_> {
             _ => return None,
         };
         let disabled = self.node.config.effective("disable");
-        if disabled.iter().flat_map(|items| items.split(',')).any(|one| one.trim() == item) {
+        if disabled.iter().flat_map(|items| items.split(',')).any(|one| one.trim() == component) {
             return None;
         }
         let why = format!(
@@ -84,14 +87,15 @@ impl Judge<'_> {
     /// A leader may exit if the API is down for longer than the leader tries to renew its lease.
     fn fate_of_leader(&self, leases: &[&HeldLease]) -> Option<(Fate, String)> {
         let (share, whole) = RENEW_DEADLINE;
-        let patience = |lease: &HeldLease| u64::from(lease.seconds).saturating_mul(1000).saturating_mul(share) / whole;
+        let renew_deadline_ms =
+            |lease: &HeldLease| u64::from(lease.seconds).saturating_mul(1000).saturating_mul(share) / whole;
         let shortest = leases.iter().filter(|lease| lease.seconds > 0).min_by_key(|lease| lease.seconds)?;
-        (patience(shortest) <= self.gap.as_millis()).then(|| {
+        (renew_deadline_ms(shortest) <= self.gap.as_millis()).then(|| {
             let why = format!(
                 "it is a leader with the lease {} of {} s, and leaders exit if they cannot renew it for {} s",
                 shortest.lease,
                 shortest.seconds,
-                patience(shortest) / 1000
+                renew_deadline_ms(shortest) / 1000
             );
             (Fate::MayRestart, why)
         })

@@ -1,3 +1,5 @@
+//! Groups the pods of a node into workloads, and finds what *holds* each one: the reasons why it cannot simply move to another node.
+
 use std::collections::BTreeMap;
 
 use belay_facts::{DisruptionBudget, Facts, HeldLease, NodePod, NodePods};

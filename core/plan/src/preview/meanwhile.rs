@@ -3,8 +3,12 @@ use belay_facts::{Facts, HeldLease, ObjectFacts};
 use crate::{AddOns, Fate};
 
 /// Describes what keeps working while the API is down, and what has to wait.
-pub(super) fn sentences(facts: &Facts, shared: Option<&(Fate, String)>, add_ons: Option<&AddOns>) -> Vec<String> {
-    let running = match shared {
+pub(super) fn sentences(
+    facts: &Facts,
+    fate_of_all_pods: Option<&(Fate, String)>,
+    add_ons: Option<&AddOns>,
+) -> Vec<String> {
+    let running = match fate_of_all_pods {
         None if add_ons.is_some_and(|add_ons| !add_ons.stay_up()) => {
             "Containers and services keep working. An add-on that K3s replaces may be unavailable until its new pod is \
              ready."
