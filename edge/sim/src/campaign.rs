@@ -1,3 +1,6 @@
+//! Runs many schedules and counts what they cover. A *schedule* is one simulated run with its faults, and a *point* is
+//! a kind of fault at a station of the run.
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 

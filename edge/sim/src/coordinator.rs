@@ -8,7 +8,7 @@ use belay_facts::{Mutant, Span, mutated};
 use belay_journal::{Disk as _, DiskFile as _, Durable, Journal, JournalError, read_on};
 use belay_plan::{NodePlan, Reached, StepKind};
 
-use crate::helper::{held, remember};
+use crate::helper::{parse_fence, read_node_run};
 use crate::node_run::Op;
 use crate::story::Story;
 use crate::{Group, Invariant, SimDisk, Station, World, places};
@@ -38,7 +38,7 @@ pub struct Coordinator {
     pub story: Story,
     reserve_freed: bool,
     /// The journal takes no more records, and K3s may be down.
-    unwritten: bool,
+    journal_failed: bool,
     driver: Driver,
     /// What to do first.
     first: Option<Act>,
@@ -72,9 +72,12 @@ impl Coordinator {
         reserve.sync_all().map_err(io)?;
         let path = Path::new(places::DESK_JOURNAL);
         // The journal of a process that was killed early may have no record yet.
-        let there = disk.read(path).is_ok();
-        let journal =
-            if there { Journal::open_exclusive_on(disk.clone(), path) } else { Journal::create_on(disk.clone(), path) };
+        let exists = disk.read(path).is_ok();
+        let journal = if exists {
+            Journal::open_exclusive_on(disk.clone(), path)
+        } else {
+            Journal::create_on(disk.clone(), path)
+        };
         let journal = journal.map_err(|error| gone(&error))?;
         // Write the plan last: without it nobody could resume the run.
         durable.replace(Path::new(places::DESK_PLAN), b"plan", 0o600).map_err(io)?;
@@ -95,7 +98,7 @@ impl Coordinator {
             channel: 0,
             story: Story::default(),
             reserve_freed: false,
-            unwritten: false,
+            journal_failed: false,
             driver: Driver::default(),
             first: None,
             interrupted: false,
@@ -124,17 +127,17 @@ impl Coordinator {
         if let Some(end) = state.end().filter(|end| *end != EndState::NeedsHuman) {
             return Err(Left::Ended(end));
         }
-        let own = state.generation().max(1);
+        let journal_generation = state.generation().max(1);
         // Like the helper's answer to `remember`: its journal, and the fence, which a boot may have raised further.
         let fence =
-            world.node.borrow().read(Path::new(places::FENCE)).map(|held| String::from_utf8_lossy(held).into_owned());
-        let fence = fence.ok().and_then(|text| held(&text)).map_or(0, |(generation, _)| generation);
-        let remembered = remember(world).map_or(0, |run| run.generation).max(fence);
-        let generation = own.max(remembered) + u64::from(!mutated(Mutant::KeepGeneration));
+            world.node.borrow().read(Path::new(places::FENCE)).map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+        let fence = fence.ok().and_then(|text| parse_fence(&text)).map_or(0, |(generation, _)| generation);
+        let node_generation = read_node_run(world).map_or(0, |run| run.generation).max(fence);
+        let generation = journal_generation.max(node_generation) + u64::from(!mutated(Mutant::KeepGeneration));
         let mut new = Self::of(world, disk, journal);
         (new.state, new.generation) = (state, generation);
         records.iter().for_each(|record| {
-            let _ = new.story.hear(&plan, record);
+            let _ = new.story.check_record(&plan, record);
         });
         new.records = records;
         if new.records.is_empty() {
@@ -148,7 +151,7 @@ impl Coordinator {
     }
 
     /// Reads a run that has ended.
-    pub fn look(world: &World, disk: SimDisk) -> Option<Self> {
+    pub fn read_ended(world: &World, disk: SimDisk) -> Option<Self> {
         let path = Path::new(places::DESK_JOURNAL);
         let journal = Journal::open_exclusive_on(disk.clone(), path).ok()?;
         let (records, _) = read_on::<Record>(&disk, path).ok()?;
@@ -174,7 +177,7 @@ impl Coordinator {
             world.violate(Invariant::SameEnd, format!("the engine refuses its own event: {why}: {:?}", record.event));
             return Err(Left::Gone(why.to_owned()));
         }
-        if !self.unwritten
+        if !self.journal_failed
             && let Err(error) = self.append(world, &record)
         {
             // Like the runner's `Book`: while K3s is down, the way back continues without a journal, and the node
@@ -182,13 +185,13 @@ impl Coordinator {
             if self.disk.is_dead() || !(self.state.may_be_down(&self.plan) && state.may_be_down(&self.plan)) {
                 return Err(gone(&error));
             }
-            self.unwritten = true;
+            self.journal_failed = true;
         }
-        world.say(|| {
+        world.log_trace(|| {
             format!("{}journal {}: {:?}", if self.rival { "rival " } else { "" }, self.journal.records(), record.event)
         });
         self.state = state;
-        if let Some((invariant, what)) = self.story.hear(&self.plan, &record) {
+        if let Some((invariant, what)) = self.story.check_record(&self.plan, &record) {
             world.violate(invariant, what);
         }
         self.records.push(record);
@@ -244,7 +247,7 @@ impl Coordinator {
     fn next(&mut self, answer: Answer) -> Act {
         let now = Circumstances {
             halt: self.interrupted.then_some(&Halt::CtrlC),
-            journal_failed: self.unwritten,
+            journal_failed: self.journal_failed,
             ..Circumstances::default()
         };
         self.driver.next(&self.plan, &self.state, now, answer)
@@ -257,18 +260,22 @@ impl Coordinator {
                 Answer::Done
             }
             Act::Journal(event) => {
-                let turn = match &event {
+                let rollback_from = match &event {
                     Event::Turn { reached, .. } => Some(*reached),
                     _ => None,
                 };
-                let ends = matches!(event, Event::End { .. });
-                let told = self.records.iter().rev().nth(1).is_some_and(|r| matches!(r.event, Event::Note { .. }));
+                let is_end = matches!(event, Event::End { .. });
+                let has_recent_note =
+                    self.records.iter().rev().nth(1).is_some_and(|r| matches!(r.event, Event::Note { .. }));
                 self.record(world, event)?;
-                let knows = || remember(world).is_ok_and(|run| run.turned.is_some());
-                if turn.is_some_and(|reached| reached != Reached::Prepared) && !told && !knows() {
+                let node_knows = || read_node_run(world).is_ok_and(|run| run.turned.is_some());
+                if rollback_from.is_some_and(|reached| reached != Reached::Prepared)
+                    && !has_recent_note
+                    && !node_knows()
+                {
                     world.violate(Invariant::TurnTold, "the run has turned, and its node does not know");
                 }
-                if ends {
+                if is_end {
                     let _ = Durable(&self.disk).remove(Path::new(places::DESK_RESERVE));
                 }
                 Answer::Done
@@ -335,7 +342,7 @@ impl Coordinator {
             Command::Leave { .. } | Command::Finished { .. } => return Ok(()),
         };
         world.arrive(station);
-        self.strike(world)
+        self.apply_own_faults(world)
     }
 
     fn alive(&self) -> Result<(), Left> {

@@ -8,6 +8,7 @@ impl Dice {
         Self(seed)
     }
 
+    /// The next random number.
     pub fn throw(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -26,12 +27,13 @@ impl Dice {
         self.below(n) == 0
     }
 
+    /// A random index into a list of this length, or 0 if the list is empty.
     pub fn place(&mut self, length: usize) -> usize {
         usize::try_from(self.below(length as u64)).unwrap_or(0)
     }
 
     pub fn pick<T: Copy>(&mut self, from: &[T]) -> Option<T> {
-        let place = self.place(from.len());
-        from.get(place).copied()
+        let index = self.place(from.len());
+        from.get(index).copied()
     }
 }

@@ -1,3 +1,5 @@
+//! Tests the simulation itself: each deliberate bug (*mutant*) must violate an invariant, which *kills* it.
+
 use belay_facts::Mutant;
 
 use crate::{Campaign, Invariant, Wish};
@@ -57,9 +59,9 @@ pub struct Killed {
 }
 
 /// Switches on one bug at a time, and runs up to `most` schedules with it. Without the feature `mutants` no bug is
-/// switched on, so none is found. Calls `told` with each result as soon as it is known.
+/// switched on, so none is found. Calls `on_result` with each result as soon as it is known.
 #[must_use]
-pub fn kill_all(seed: u64, most: u64, mut told: impl FnMut(&Killed)) -> Vec<Killed> {
+pub fn kill_all(seed: u64, most: u64, mut on_result: impl FnMut(&Killed)) -> Vec<Killed> {
     let kill = |mutant| {
         switch(Some(mutant));
         // Make new plans, because some of the bugs are in the planner.
@@ -69,7 +71,7 @@ pub fn kill_all(seed: u64, most: u64, mut told: impl FnMut(&Killed)) -> Vec<Kill
             Some((violation.invariant, nth + 1, seed + nth))
         });
         let killed = Killed { mutant, by: found };
-        told(&killed);
+        on_result(&killed);
         killed
     };
     let killed = MUTANTS.iter().copied().map(kill).collect();

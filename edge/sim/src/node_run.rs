@@ -137,42 +137,53 @@ pub struct Kept {
 pub struct NodeRun {
     pub records: u64,
     pub generation: u64,
+    /// The generation that last completed the fence step.
     pub fenced: Option<u64>,
     pub staged: bool,
     pub backed_up: bool,
+    /// Whether the backup was verified.
     pub proven: bool,
+    /// The inode, objects and revision of the directory that a restore has prepared.
     pub rebuilt: Option<(usize, Vec<u32>, u64)>,
     pub pre_copied: bool,
     pub keep_attempts: u32,
+    /// The lease of the watchdog in milliseconds, from the intent to arm it.
     pub armed: Option<u64>,
     pub arm_proof: Option<u64>,
     pub stop_intended: bool,
+    /// Whether the watchdog has acted.
     pub guarded: bool,
     pub guard_tries: u32,
     pub guard_done: bool,
+    /// The invocation of K3s that the run stopped, and the boot in which it did.
     pub stopped: Option<(u64, u64)>,
+    /// The rollback copy.
     pub kept: Option<Kept>,
     pub swap_intended: bool,
     pub swapped: bool,
+    /// Whether the new binary may have run on the live data.
     pub exposed: bool,
     pub link_before: Option<String>,
     pub restore_plan: Option<Exchange>,
     pub restored: bool,
     pub new_started: bool,
+    /// The invocation ID before the last start.
     pub start_after: Option<u64>,
     pub started: Option<u64>,
     pub swapped_back: bool,
     pub put_back_plan: Option<Exchange>,
     pub put_back: bool,
-    pub vouched: bool,
+    pub checks_passed: bool,
+    /// Set once the run rolls back: the highest revision that clients have seen.
     pub turned: Option<u64>,
     pub class: RollbackMode,
-    pub stood_down: bool,
+    pub watchdog_disarmed: bool,
+    /// Set once the run has ended: whether it committed.
     pub ended: Option<bool>,
 }
 
 impl NodeRun {
-    /// Adds one record. `binary` tells whether the plan's way back is of class binary.
+    /// Adds one record. `binary` is whether the plan's rollback mode is binary-only.
     pub fn add(&mut self, record: &NodeRecord, binary: bool) {
         self.records += 1;
         self.generation = self.generation.max(record.generation);
@@ -186,13 +197,13 @@ impl NodeRun {
             NodeEvent::Intent { op, before } => self.intend(*op, before),
             NodeEvent::Outcome(proof) => self.prove(proof, binary),
             NodeEvent::Failed => {}
-            NodeEvent::Vouched => self.vouched = true,
+            NodeEvent::Vouched => self.checks_passed = true,
             NodeEvent::Turned { seen, class } => {
                 self.turned = Some(self.turned.unwrap_or(0).max(*seen));
                 self.class = *class;
-                self.stood_down = false;
+                self.watchdog_disarmed = false;
             }
-            NodeEvent::StoodDown => self.stood_down = true,
+            NodeEvent::StoodDown => self.watchdog_disarmed = true,
             NodeEvent::Ended { committed } => self.ended = Some(*committed),
         }
     }
@@ -274,9 +285,9 @@ impl NodeRun {
         self.put_back_plan.is_some() && !self.put_back
     }
 
-    /// Like in the helper: the stopped copy is put back after a way back of class binary.
+    /// Whether a binary-only plan has switched to restoring the rollback copy.
     #[must_use]
-    pub fn fell(&self, binary: bool) -> bool {
+    pub fn falls_back_to_copy(&self, binary: bool) -> bool {
         binary && self.turned.is_some() && self.class == RollbackMode::Keep && self.kept.is_some()
     }
 

@@ -5,33 +5,45 @@ use std::path::Path;
 use crate::Platter;
 use crate::platter::Inode;
 
+/// The content of the old binary.
 pub const OLD: &[u8] = b"k3s before the run";
 pub const NEW: &[u8] = b"k3s after the run";
 pub const BINARY: &str = "/bin/k3s";
+/// The binary that is not installed: the staged one before the swap, and the previous one after it.
 pub const SLOT: &str = "/bin/.k3s.belay-run";
 pub const SERVER: &str = "/data/server";
 pub const SERVER_LOG: &str = "/data/server/wal";
+/// The rollback copy of `SERVER`.
 pub const KEEP: &str = "/data/server.belay-run";
+/// The rollback copy while it is being written.
 pub const PARTIAL: &str = "/data/server.belay-run.partial";
+/// The directory that a restore prepares, to exchange it with `SERVER`.
 pub const REBUILT: &str = "/data/server.belay-run.restore";
 pub const REBUILT_PARTIAL: &str = "/data/server.belay-run.restore.partial";
-/// The copy that an earlier run kept for its way back.
+/// The rollback copy of an earlier run.
 pub const EARLIER: &str = "/data/server.belay-earlier";
 pub const LINK: &str = "/data/current";
+/// While this file exists, the systemd drop-in `INTERLOCK` prevents K3s from starting.
 pub const MARKER: &str = "/data/.belay-marker";
 pub const INTERLOCK: &str = "/etc/interlock.conf";
 pub const BOOT_UNIT: &str = "/etc/boot-unit";
+/// The timer of the rollback watchdog.
 pub const GUARD: &str = "/etc/guard.timer";
 pub const STATE: &str = "/state";
 pub const NODE_LOCK: &str = "/state/lock";
+/// The generation and channel of the only coordinator that the node obeys.
 pub const FENCE: &str = "/state/fence";
 pub const RUN: &str = "/state/runs/run";
 pub const NODE_JOURNAL: &str = "/state/runs/run/journal";
+/// Reserved disk space, which is freed so that a rollback works on a full disk.
 pub const SECOND_RESERVE: &str = "/state/runs/run/reserve";
+/// The objects that a rollback has discarded.
 pub const LOST: &str = "/state/runs/run/lost.json";
+/// The objects that a restore has discarded.
 pub const LEFT: &str = "/state/runs/run/left.json";
 pub const BACKUP: &str = "/state/backups/run";
 pub const BACKUP_PARTIAL: &str = "/state/backups/run.partial";
+/// The verification record of the backup.
 pub const RECEIPT: &str = "/state/backups/run/receipt.json";
 /// Paths on the coordinator's machine.
 pub const DESK_RUN: &str = "/desk/runs/run";
@@ -51,7 +63,7 @@ fn file(platter: &mut Platter, path: &str, bytes: &[u8]) {
 }
 
 /// Sets up a node with K3s. Returns the inode of `server`.
-pub fn furnish(node: &mut Platter, has_earlier_state: bool) -> Inode {
+pub fn install_k3s(node: &mut Platter, has_earlier_state: bool) -> Inode {
     for path in ["/bin", "/etc", "/data", SERVER] {
         dir(node, path);
     }

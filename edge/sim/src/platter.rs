@@ -44,7 +44,7 @@ pub(crate) struct Armed {
 }
 
 #[derive(Clone, Debug)]
-enum Thing {
+enum Entry {
     File(Content),
     Dir { cached: BTreeMap<String, Inode>, durable: BTreeMap<String, Inode>, pending: Vec<Change> },
 }
@@ -61,7 +61,7 @@ enum Change {
 /// The disk of one machine.
 #[derive(Clone, Debug)]
 pub struct Platter {
-    things: Vec<Thing>,
+    entries: Vec<Entry>,
     pub(crate) armed: Option<Armed>,
     pub(crate) full_for: u32,
     /// Faults that have happened since the last question.
@@ -82,10 +82,10 @@ pub(crate) fn not_found() -> io::Error {
 impl Platter {
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        let root = Thing::Dir { cached: BTreeMap::new(), durable: BTreeMap::new(), pending: Vec::new() };
+        let root = Entry::Dir { cached: BTreeMap::new(), durable: BTreeMap::new(), pending: Vec::new() };
         let dice = Dice::new(seed);
         Self {
-            things: vec![root],
+            entries: vec![root],
             armed: None,
             full_for: 0,
             happened: Vec::new(),
@@ -97,8 +97,8 @@ impl Platter {
     }
 
     fn names(&self, dir: Inode) -> Option<&BTreeMap<String, Inode>> {
-        match self.things.get(dir) {
-            Some(Thing::Dir { cached, .. }) => Some(cached),
+        match self.entries.get(dir) {
+            Some(Entry::Dir { cached, .. }) => Some(cached),
             _ => None,
         }
     }
@@ -118,7 +118,7 @@ impl Platter {
     }
 
     fn change(&mut self, dir: Inode, change: Change) {
-        if let Some(Thing::Dir { cached, pending, .. }) = self.things.get_mut(dir) {
+        if let Some(Entry::Dir { cached, pending, .. }) = self.entries.get_mut(dir) {
             apply(cached, &change);
             pending.push(change);
         }
@@ -134,8 +134,8 @@ impl Platter {
     }
 
     pub(crate) fn read(&self, path: &Path) -> io::Result<&[u8]> {
-        match self.find(path).and_then(|inode| self.things.get(inode)) {
-            Some(Thing::File(content)) => Ok(&content.cached),
+        match self.find(path).and_then(|inode| self.entries.get(inode)) {
+            Some(Entry::File(content)) => Ok(&content.cached),
             _ => Err(not_found()),
         }
     }
@@ -145,11 +145,11 @@ impl Platter {
         if self.names(parent).is_none_or(|names| names.contains_key(&name)) {
             return Err(io::Error::from(io::ErrorKind::AlreadyExists));
         }
-        self.things.push(match dir {
-            true => Thing::Dir { cached: BTreeMap::new(), durable: BTreeMap::new(), pending: Vec::new() },
-            false => Thing::File(Content::default()),
+        self.entries.push(match dir {
+            true => Entry::Dir { cached: BTreeMap::new(), durable: BTreeMap::new(), pending: Vec::new() },
+            false => Entry::File(Content::default()),
         });
-        let inode = self.things.len() - 1;
+        let inode = self.entries.len() - 1;
         self.change(parent, Change::Link(name, inode));
         Ok(inode)
     }
@@ -186,7 +186,7 @@ impl Platter {
     }
 
     pub(crate) fn write(&mut self, inode: Inode, bytes: &[u8]) {
-        if let Some(Thing::File(content)) = self.things.get_mut(inode) {
+        if let Some(Entry::File(content)) = self.entries.get_mut(inode) {
             content.cached.extend_from_slice(bytes);
             content.dirty = true;
         }
@@ -195,7 +195,7 @@ impl Platter {
     /// Makes every page dirty again, including those that a failed fsync has dropped.
     pub(crate) fn rewrite(&mut self, path: &Path, bytes: &[u8]) -> io::Result<Inode> {
         let inode = self.find(path).ok_or_else(not_found)?;
-        if let Some(Thing::File(content)) = self.things.get_mut(inode) {
+        if let Some(Entry::File(content)) = self.entries.get_mut(inode) {
             let rest = content.cached.split_off(bytes.len().min(content.cached.len()));
             content.cached = [bytes, rest.as_slice()].concat();
             content.dropped.clear();
@@ -205,22 +205,22 @@ impl Platter {
     }
 
     pub(crate) fn cut(&mut self, inode: Inode, length: usize) {
-        if let Some(Thing::File(content)) = self.things.get_mut(inode) {
+        if let Some(Entry::File(content)) = self.entries.get_mut(inode) {
             content.cached.truncate(length);
             content.dirty = true;
         }
     }
 
     pub(crate) fn sync_file(&mut self, inode: Inode) {
-        if let Some(Thing::File(content)) = self.things.get_mut(inode) {
+        if let Some(Entry::File(content)) = self.entries.get_mut(inode) {
             content.sync();
         }
     }
 
     /// Marks the pages as clean without writing them.
     pub(crate) fn drop_pages(&mut self, inode: Inode) {
-        match self.things.get_mut(inode) {
-            Some(Thing::File(content)) => {
+        match self.entries.get_mut(inode) {
+            Some(Entry::File(content)) => {
                 let from = content.durable.len().min(content.cached.len());
                 if content.dirty && from < content.cached.len() {
                     content.dropped.push((from, content.cached.len()));
@@ -228,13 +228,13 @@ impl Platter {
                 content.dirty = false;
             }
             // Names stay in the cache, and the next successful sync writes them.
-            Some(Thing::Dir { .. }) | None => {}
+            Some(Entry::Dir { .. }) | None => {}
         }
     }
 
     pub(crate) fn sync_names(&mut self, path: &Path) -> io::Result<()> {
         let inode = self.find(path).ok_or_else(not_found)?;
-        if let Some(Thing::Dir { durable, pending, .. }) = self.things.get_mut(inode) {
+        if let Some(Entry::Dir { durable, pending, .. }) = self.entries.get_mut(inode) {
             for change in pending.drain(..) {
                 apply(durable, &change);
             }
@@ -248,7 +248,7 @@ impl Platter {
     pub fn is_durable(&self, path: &Path) -> bool {
         let mut at = ROOT;
         for part in path.iter().filter(|part| *part != "/") {
-            let (Some(Thing::Dir { cached, durable, .. }), Some(part)) = (self.things.get(at), part.to_str()) else {
+            let (Some(Entry::Dir { cached, durable, .. }), Some(part)) = (self.entries.get(at), part.to_str()) else {
                 return true;
             };
             match (cached.get(part), durable.get(part)) {
@@ -257,8 +257,8 @@ impl Platter {
                 _ => return false,
             }
         }
-        match self.things.get(at) {
-            Some(Thing::File(content)) => !content.dirty && content.dropped.is_empty(),
+        match self.entries.get(at) {
+            Some(Entry::File(content)) => !content.dirty && content.dropped.is_empty(),
             _ => true,
         }
     }
@@ -267,14 +267,15 @@ impl Platter {
     /// a random order.
     pub fn lose_power(&mut self) {
         let dice = &mut self.dice;
-        for thing in &mut self.things {
-            match thing {
-                Thing::File(content) => content.lose(dice),
-                Thing::Dir { cached, durable, pending } => {
+        for entry in &mut self.entries {
+            match entry {
+                Entry::File(content) => content.lose(dice),
+                Entry::Dir { cached, durable, pending } => {
                     let in_order = dice.once_in(2);
                     let until = dice.place(pending.len() + 1);
-                    for (place, change) in pending.drain(..).enumerate() {
-                        if if in_order { place < until } else { dice.once_in(2) } {
+                    for (index, change) in pending.drain(..).enumerate() {
+                        let reached_disk = if in_order { index < until } else { dice.once_in(2) };
+                        if reached_disk {
                             apply(durable, &change);
                         }
                     }
@@ -298,7 +299,7 @@ impl Platter {
 
     /// Changes one byte of a stored file, below cache and journal. Returns `false` if there is no such byte.
     pub(crate) fn flip(&mut self, path: &Path, at: usize, mask: u8) -> bool {
-        let Some(Thing::File(content)) = self.find(path).and_then(|inode| self.things.get_mut(inode)) else {
+        let Some(Entry::File(content)) = self.find(path).and_then(|inode| self.entries.get_mut(inode)) else {
             return false;
         };
         for bytes in [&mut content.cached, &mut content.durable] {
@@ -310,7 +311,7 @@ impl Platter {
     }
 
     pub(crate) fn overwrite(&mut self, path: &Path, bytes: Vec<u8>) {
-        if let Some(Thing::File(content)) = self.find(path).and_then(|inode| self.things.get_mut(inode)) {
+        if let Some(Entry::File(content)) = self.find(path).and_then(|inode| self.entries.get_mut(inode)) {
             (content.cached, content.durable) = (bytes.clone(), bytes);
         }
     }

@@ -1,4 +1,7 @@
 //! One schedule: a complete run with faults, which is judged at its end.
+//!
+//! A seed chooses the plan (`Shape`), the behaviour of the new release, and the faults, each at a point of the run
+//! (`Station`).
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -36,16 +39,18 @@ pub struct Wish {
 #[must_use]
 pub fn live(seed: u64, shapes: &[Rc<Shape>], points: &[(Station, FaultKind)], wish: Wish) -> Lived {
     let mut dice = Dice::new(seed ^ 0x5eed);
-    let first = dice.pick(points).filter(|_| !wish.undisturbed);
+    let drawn_fault = dice.pick(points);
+    let first_fault = if wish.undisturbed { None } else { drawn_fault };
     let fitting: Vec<&Rc<Shape>> =
-        shapes.iter().filter(|shape| first.is_none_or(|(station, _)| station.is_in(shape))).collect();
+        shapes.iter().filter(|shape| first_fault.is_none_or(|(station, _)| station.is_in(shape))).collect();
     let Some(shape) = dice.pick(&fitting).map(Rc::clone) else { return Lived::default() };
     let mut world = World::new(dice.throw(), shape, wish.traced);
-    let bad = [Release::NoStart, Release::NeverWell, Release::DiesLater];
-    world.release = if dice.once_in(2) { Release::Good } else { dice.pick(&bad).unwrap_or(Release::NeverWell) };
-    world.holds = !dice.once_in(3);
-    if let Some((station, fault)) = first {
-        let undo = if world.is_binary() { StepKind::SwapBack } else { StepKind::PutBack };
+    let bad_releases = [Release::NoStart, Release::NeverWell, Release::DiesLater];
+    world.release =
+        if dice.once_in(2) { Release::Good } else { dice.pick(&bad_releases).unwrap_or(Release::NeverWell) };
+    world.old_works_on_new_data = !dice.once_in(3);
+    if let Some((station, fault)) = first_fault {
+        let undo = if world.is_binary_only() { StepKind::SwapBack } else { StepKind::PutBack };
         let mut plan = |station, fault| {
             // Without a coordinator the node does a complete way back at once, so its faults can happen at many more
             // calls.
@@ -62,15 +67,15 @@ pub fn live(seed: u64, shapes: &[Rc<Shape>], points: &[(Station, FaultKind)], wi
             _ => {}
         }
         match station {
-            Station::Back(StepKind::SwapBack) if !world.is_binary() => world.planned.push(Planned {
+            Station::Back(StepKind::SwapBack) if !world.is_binary_only() => world.planned.push(Planned {
                 station: Station::Forward(StepKind::SaveRollbackCopy),
                 fault: FaultKind::Fails,
                 nth: 0,
             }),
             Station::Back(_) | Station::Alone | Station::Turn => {
-                world.release = dice.pick(&bad).unwrap_or(Release::NeverWell);
+                world.release = dice.pick(&bad_releases).unwrap_or(Release::NeverWell);
             }
-            Station::Fall(_) => (world.release, world.holds) = (Release::NeverWell, false),
+            Station::Fall(_) => (world.release, world.old_works_on_new_data) = (Release::NeverWell, false),
             Station::Forward(StepKind::Soak | StepKind::Commit) => world.release = Release::Good,
             _ => {}
         }
@@ -84,21 +89,24 @@ pub fn live(seed: u64, shapes: &[Rc<Shape>], points: &[(Station, FaultKind)], wi
         world.release = Release::Good;
     }
     let name = world.shape.name.clone();
-    let what = (world.release, world.holds);
-    world.say(|| format!("seed {seed}: {name}; the new version is {:?}, the old one holds: {}", what.0, what.1));
+    let release = world.release;
+    let old_works = world.old_works_on_new_data;
+    world.log_trace(|| {
+        format!("seed {seed}: {name}; the new version is {:?}, the old one holds: {}", release, old_works)
+    });
     let end = drive(&mut world);
     if world.violation.is_none() {
         judge(&mut world, end.as_ref(), wish);
     }
-    let told = |record: &belay_engine::Record| match &record.event {
+    let describe = |record: &belay_engine::Record| match &record.event {
         Event::Intent { step, .. } => format!("intent {step}"),
         Event::Outcome { step, .. } => format!("outcome {step}"),
         other => format!("{other:?}").chars().take_while(|c| c.is_alphanumeric()).collect::<String>().to_lowercase(),
     };
     Lived {
         fired: std::mem::take(&mut world.fired),
-        records: end.as_ref().map(|(last, _)| last.records.iter().map(told).collect()).unwrap_or_default(),
-        end: end.map(|coordinator| coordinator.1),
+        records: end.as_ref().map(|(last, _)| last.records.iter().map(describe).collect()).unwrap_or_default(),
+        end: end.map(|(_, state)| state),
         violation: world.violation.take(),
         trace: world.trace.take().unwrap_or_default(),
     }
@@ -111,22 +119,24 @@ fn nth(dice: &mut Dice, few: u64) -> u32 {
     u32::try_from(dice.below(most)).unwrap_or(0)
 }
 
-/// No run may take more turns of the loop than this, including all resumes.
-const ENOUGH: u32 = 1200;
+/// No run may take more iterations of the loop than this, including all resumes.
+const MAX_ITERATIONS: u32 = 1200;
 
+/// Executes the run, and starts a new coordinator whenever one is gone. Returns the last coordinator and the end state,
+/// or `None` if an invariant was violated.
 fn drive(world: &mut World) -> Option<(Coordinator, EndState)> {
     let mut coordinator: Option<Coordinator> = None;
-    let (mut acknowledged, mut humans, mut storm) = (0, 0, 0_u32);
-    let mut back = false;
-    let mut mend: Option<Vec<u8>> = None;
-    for _ in 0..ENOUGH {
+    let (mut acknowledged, mut manual_resumes, mut kills_left) = (0, 0, 0_u32);
+    let mut wants_rollback = false;
+    let mut intact_journal: Option<Vec<u8>> = None;
+    for _ in 0..MAX_ITERATIONS {
         if world.violation.is_some() {
             return None;
         }
         let left = match &mut coordinator {
-            Some(living) => {
-                let stepped = living.step(world);
-                acknowledged = living.acknowledged();
+            Some(running) => {
+                let stepped = running.step(world);
+                acknowledged = running.acknowledged();
                 rival(world, &stepped);
                 stepped.err()
             }
@@ -138,15 +148,15 @@ fn drive(world: &mut World) -> Option<(Coordinator, EndState)> {
                     power_on(world);
                 }
                 world.arrive(Station::Resume);
-                match begin(world, back, acknowledged) {
-                    Ok(_) if mend.is_some() => {
+                match begin(world, wants_rollback, acknowledged) {
+                    Ok(_) if intact_journal.is_some() => {
                         world.violate(Invariant::ChainHolds, "a changed journal was opened");
                         return None;
                     }
                     Ok(new) => {
-                        back = false;
-                        if storm > 0 {
-                            storm -= 1;
+                        wants_rollback = false;
+                        if kills_left > 0 {
+                            kills_left -= 1;
                             new.disk.kill();
                         }
                         acknowledged = new.acknowledged();
@@ -159,20 +169,20 @@ fn drive(world: &mut World) -> Option<(Coordinator, EndState)> {
         };
         world.settle();
         let Some(left) = left else { continue };
-        world.say(|| format!("the coordinator is gone: {left:?}"));
+        world.log_trace(|| format!("the coordinator is gone: {left:?}"));
         match left {
-            Left::Ended(EndState::NeedsHuman) if humans < 4 => {
-                humans += 1;
+            Left::Ended(EndState::NeedsHuman) if manual_resumes < 4 => {
+                manual_resumes += 1;
                 coordinator = None;
             }
             Left::Ended(state) => {
                 if coordinator.is_none() {
                     coordinator = replayed(world);
                 }
-                return coordinator.map(|living| (living, state));
+                return coordinator.map(|running| (running, state));
             }
             Left::Damaged(what) => {
-                let Some(whole) = mend.take() else {
+                let Some(whole) = intact_journal.take() else {
                     world.violate(Invariant::ChainHolds, format!("the journal does not open: {what}"));
                     return None;
                 };
@@ -182,16 +192,16 @@ fn drive(world: &mut World) -> Option<(Coordinator, EndState)> {
             Left::Gone(_) => {
                 coordinator = None;
                 match world.after_kill.take() {
-                    Some(FaultKind::Rollback) => back = true,
-                    Some(FaultKind::Storm) => storm = 34,
-                    Some(FaultKind::BitFlip) => mend = damage(world, false),
-                    Some(FaultKind::Forged) => mend = damage(world, true),
+                    Some(FaultKind::Rollback) => wants_rollback = true,
+                    Some(FaultKind::Storm) => kills_left = 34,
+                    Some(FaultKind::BitFlip) => intact_journal = damage(world, false),
+                    Some(FaultKind::Forged) => intact_journal = damage(world, true),
                     _ => {}
                 }
             }
         }
     }
-    world.violate(Invariant::Ends, format!("it has not ended after {ENOUGH} turns"));
+    world.violate(Invariant::Ends, format!("it has not ended after {MAX_ITERATIONS} turns"));
     None
 }
 
@@ -203,8 +213,8 @@ fn power_on(world: &mut World) {
 }
 
 fn begin(world: &mut World, back: bool, acknowledged: u64) -> Result<Coordinator, Left> {
-    let there = world.desk.borrow().read(Path::new(places::DESK_PLAN)).is_ok();
-    if there {
+    let has_plan = world.desk.borrow().read(Path::new(places::DESK_PLAN)).is_ok();
+    if has_plan {
         let disk = SimDisk::new(Rc::clone(&world.desk), Group::Coordinator);
         Coordinator::resume(world, disk, back, acknowledged)
     } else {
@@ -218,31 +228,32 @@ fn begin(world: &mut World, back: bool, acknowledged: u64) -> Result<Coordinator
 /// Reads a run whose coordinator journalled the end and died with that.
 fn replayed(world: &mut World) -> Option<Coordinator> {
     let disk = SimDisk::new(Rc::clone(&world.desk), Group::Other);
-    Coordinator::look(world, disk)
+    Coordinator::read_ended(world, disk)
 }
 
 /// Changes the stored journal. Returns its former content.
 fn damage(world: &mut World, forged: bool) -> Option<Vec<u8>> {
     let path = Path::new(places::DESK_JOURNAL);
-    let whole = world.desk.borrow().read(path).ok()?.to_vec();
-    let lines: Vec<&[u8]> = whole.split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n")).collect();
+    let intact = world.desk.borrow().read(path).ok()?.to_vec();
+    let lines: Vec<&[u8]> =
+        intact.split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n")).collect();
     if lines.is_empty() || world.desk.borrow().find(path).is_none() {
         return None;
     }
     let mut desk = world.desk.borrow_mut();
     if forged {
         // Not the last record, because no later record could reveal the change.
-        let place = world.dice.place(lines.len().checked_sub(1).filter(|left| *left > 0)?);
-        let text = String::from_utf8_lossy(lines.get(place)?).replace("\"by\":\"sim\"", "\"by\":\"SIM\"");
+        let index = world.dice.place(lines.len().checked_sub(1).filter(|left| *left > 0)?);
+        let text = String::from_utf8_lossy(lines.get(index)?).replace("\"by\":\"sim\"", "\"by\":\"SIM\"");
         let text = text.replace("\"took\":\"0s\"", "\"took\":\"1s\"").replace("\"shots\":1", "\"shots\":2");
         let body = text.trim_end().splitn(3, ' ').nth(2)?.to_owned();
         let forged = format!("{:06} {:08x} {body}\n", body.len(), crc32c::crc32c(body.as_bytes()));
-        if forged.as_bytes() == *lines.get(place)? {
+        if forged.as_bytes() == *lines.get(index)? {
             return None;
         }
-        let mut bytes = Vec::with_capacity(whole.len());
+        let mut bytes = Vec::with_capacity(intact.len());
         for (at, line) in lines.iter().enumerate() {
-            bytes.extend_from_slice(if at == place { forged.as_bytes() } else { line });
+            bytes.extend_from_slice(if at == index { forged.as_bytes() } else { line });
         }
         desk.overwrite(path, bytes);
     } else {
@@ -252,7 +263,7 @@ fn damage(world: &mut World, forged: bool) -> Option<Vec<u8>> {
         let at = text.find("\"up\":").map(|at| start + at + 5)?;
         desk.flip(path, at, 1);
     }
-    Some(whole)
+    Some(intact)
 }
 
 /// Somebody continues the run with a copy of its directory.
@@ -276,7 +287,7 @@ fn rival(world: &mut World, stepped: &Result<(), Left>) {
     let planned = std::mem::take(&mut world.planned);
     let disk = SimDisk::new(Rc::clone(&world.desk), Group::Other);
     let back = world.dice.once_in(2);
-    world.say(|| format!("a rival goes on with a copy, back: {back}"));
+    world.log_trace(|| format!("a rival goes on with a copy, back: {back}"));
     if let Ok(mut other) = Coordinator::resume(world, disk, back, 0) {
         other.rival = true;
         for _ in 0..=world.dice.below(12) {
@@ -286,7 +297,7 @@ fn rival(world: &mut World, stepped: &Result<(), Left>) {
         }
     }
     (world.desk, world.planned) = (desk, planned);
-    world.say(|| "the rival is gone".to_owned());
+    world.log_trace(|| "the rival is gone".to_owned());
 }
 
 /// Checks what must be true at the end.
@@ -302,9 +313,9 @@ fn judge(world: &mut World, end: Option<&(Coordinator, EndState)>, wish: Wish) {
     if !world.node.borrow().power {
         world.boot();
     }
-    let path = world.at_path(places::BINARY);
+    let installed_version = world.version_at(places::BINARY);
     let running = world.k3s.map(|life| life.version);
-    let meant = match state {
+    let expected = match state {
         EndState::Committed => Version::New,
         EndState::Restored | EndState::Unchanged => Version::Old,
         // Only the owner of the other copy of the run's directory can end this run, and the node says so.
@@ -314,12 +325,12 @@ fn judge(world: &mut World, end: Option<&(Coordinator, EndState)>, wish: Wish) {
                 .violate(Invariant::Ends, "the faults are over, a human resumed it four times, and it has not ended");
         }
     };
-    if path != Some(meant) || running != Some(meant) {
-        world.violate(Invariant::SameEnd, format!("{state}, the path is {path:?} and {running:?} runs"));
+    if installed_version != Some(expected) || running != Some(expected) {
+        world.violate(Invariant::SameEnd, format!("{state}, the path is {installed_version:?} and {running:?} runs"));
     }
     let link =
         String::from_utf8_lossy(world.node.borrow().read(Path::new(places::LINK)).unwrap_or_default()).into_owned();
-    if link != if meant == Version::New { "new" } else { "old" } {
+    if link != if expected == Version::New { "new" } else { "old" } {
         world.violate(Invariant::SameEnd, format!("{state}, and the link of data/ is {link}"));
     }
     if wish.undisturbed && *state != EndState::Committed {
@@ -352,7 +363,7 @@ fn losses(world: &mut World, coordinator: &Coordinator, state: EndState) {
     let reported: BTreeSet<u32> =
         coordinator.lost(if state == EndState::Committed { StepKind::Restore } else { StepKind::PutBack });
     let has_fallen = matches!(coordinator.state.turn(), Some((Reached::SwappedBack, _)));
-    if world.is_binary() && !has_fallen && !missing.is_empty() {
+    if world.is_binary_only() && !has_fallen && !missing.is_empty() {
         return world.violate(Invariant::NothingLost, format!("{state} without a fallback, and {missing:?} are gone"));
     }
     let protected = |write: &&crate::world::Acknowledged| {

@@ -1,3 +1,6 @@
+//! The `Disk` of a simulated process. Each call can fail or kill the process, as the fault that is armed on the
+//! `Platter` dictates.
+
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::path::Path;
@@ -56,7 +59,7 @@ impl SimDisk {
     /// # Errors
     /// When the process was killed.
     pub fn beat(&self) -> io::Result<()> {
-        self.whole(Call::Names, |_| Ok(()))
+        self.atomic_call(Call::Names, |_| Ok(()))
     }
 
     pub fn kill(&self) {
@@ -112,7 +115,7 @@ impl SimDisk {
     }
 
     /// A call that is done completely or not at all, even if the process is killed during it.
-    fn whole<T>(&self, call: Call, act: impl FnOnce(&mut Platter) -> io::Result<T>) -> io::Result<T> {
+    fn atomic_call<T>(&self, call: Call, act: impl FnOnce(&mut Platter) -> io::Result<T>) -> io::Result<T> {
         let fate = self.fate(call);
         let mut platter = self.platter.borrow_mut();
         match fate {
@@ -150,27 +153,27 @@ impl Disk for SimDisk {
     type Lock = SimLock;
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        self.whole(Call::Read, |platter| platter.read(path).map(<[u8]>::to_vec))
+        self.atomic_call(Call::Read, |platter| platter.read(path).map(<[u8]>::to_vec))
     }
 
     fn create_new(&self, path: &Path) -> io::Result<SimFile> {
-        let inode = self.whole(Call::Names, |platter| platter.make(path, false))?;
+        let inode = self.atomic_call(Call::Names, |platter| platter.make(path, false))?;
         Ok(SimFile { disk: self.clone(), inode })
     }
 
     fn append_to(&self, path: &Path) -> io::Result<SimFile> {
-        let inode = self.whole(Call::Read, |platter| platter.find(path).ok_or_else(not_found))?;
+        let inode = self.atomic_call(Call::Read, |platter| platter.find(path).ok_or_else(not_found))?;
         Ok(SimFile { disk: self.clone(), inode })
     }
 
     fn rewrite(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        let inode = self.whole(Call::Write, |platter| platter.rewrite(path, bytes))?;
+        let inode = self.atomic_call(Call::Write, |platter| platter.rewrite(path, bytes))?;
         SimFile { disk: self.clone(), inode }.sync_all()
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
         let reserve = path.to_string_lossy().ends_with("reserve");
-        self.whole(Call::Names, |platter| {
+        self.atomic_call(Call::Names, |platter| {
             platter.unlink(path)?;
             if reserve {
                 platter.full_for = 0;
@@ -180,19 +183,19 @@ impl Disk for SimDisk {
     }
 
     fn rename_over(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.whole(Call::Names, |platter| platter.rename(from, to, true))
+        self.atomic_call(Call::Names, |platter| platter.rename(from, to, true))
     }
 
     fn rename_new(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.whole(Call::Names, |platter| platter.rename(from, to, false))
+        self.atomic_call(Call::Names, |platter| platter.rename(from, to, false))
     }
 
     fn exchange(&self, a: &Path, b: &Path) -> io::Result<()> {
-        self.whole(Call::Names, |platter| platter.exchange(a, b))
+        self.atomic_call(Call::Names, |platter| platter.exchange(a, b))
     }
 
     fn symlink(&self, target: &Path, path: &Path) -> io::Result<()> {
-        self.whole(Call::Names, |platter| {
+        self.atomic_call(Call::Names, |platter| {
             let inode = platter.make(path, false)?;
             platter.write(inode, target.to_string_lossy().as_bytes());
             // A link consists only of its name, so it becomes durable with its directory.
@@ -202,7 +205,7 @@ impl Disk for SimDisk {
     }
 
     fn make_dir(&self, path: &Path, _: u32) -> io::Result<()> {
-        self.whole(Call::Names, |platter| platter.make(path, true).map(|_| ()))
+        self.atomic_call(Call::Names, |platter| platter.make(path, true).map(|_| ()))
     }
 
     fn is_dir(&self, path: &Path) -> bool {
@@ -210,7 +213,7 @@ impl Disk for SimDisk {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        let synced = self.whole(Call::Sync, |platter| platter.sync_names(path));
+        let synced = self.atomic_call(Call::Sync, |platter| platter.sync_names(path));
         if synced.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::Other) && !self.is_dead() {
             let mut platter = self.platter.borrow_mut();
             if let Some(inode) = platter.find(path) {
@@ -267,7 +270,7 @@ impl DiskFile for SimFile {
 
     fn set_len(&mut self, length: u64) -> io::Result<()> {
         let (inode, length) = (self.inode, usize::try_from(length).unwrap_or(usize::MAX));
-        self.disk.whole(Call::Names, |platter| {
+        self.disk.atomic_call(Call::Names, |platter| {
             platter.cut(inode, length);
             Ok(())
         })
@@ -275,7 +278,7 @@ impl DiskFile for SimFile {
 
     fn sync_data(&mut self) -> io::Result<()> {
         let inode = self.inode;
-        let synced = self.disk.whole(Call::Sync, |platter| {
+        let synced = self.disk.atomic_call(Call::Sync, |platter| {
             platter.sync_file(inode);
             Ok(())
         });

@@ -1,3 +1,5 @@
+//! The faults that the simulation injects, and the points of a run (*stations*) at which each can happen.
+
 use std::fmt;
 
 use belay_plan::{Reached, StepKind};
@@ -99,7 +101,8 @@ impl Station {
             _ => None,
         };
         // These steps ask the cluster, or need the coordinator only.
-        let here = matches!(step, Some(StepKind::Gate | StepKind::Soak | StepKind::Baseline | StepKind::CopyBackup));
+        let needs_no_helper =
+            matches!(step, Some(StepKind::Gate | StepKind::Soak | StepKind::Baseline | StepKind::CopyBackup));
         match (self, fault) {
             (Self::Alone, Helper(disk)) => disk != DiskFault::Kill,
             (Self::Alone, _) | (Self::Turn | Self::Resume | Self::End, HandStart | Fails | Rival) => false,
@@ -121,7 +124,7 @@ impl Station {
                         | StepKind::PutBack
                 )
             ),
-            (_, Helper(_) | RequestLost | AnswerLost | Twice | Late | LinkDown) => !here,
+            (_, Helper(_) | RequestLost | AnswerLost | Twice | Late | LinkDown) => !needs_no_helper,
             (_, K3sDies) => matches!(step, Some(StepKind::Gate | StepKind::Soak)),
             (_, Fails) => step.is_some(),
             (_, Coordinator(_) | CtrlC | Rollback | Pause | Rival | ClockJump | Storm | BitFlip | Forged) => true,

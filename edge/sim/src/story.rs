@@ -1,3 +1,5 @@
+//! An independent check of the coordinator's journal. A *turn* is the decision to roll back.
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use belay_engine::{EndState, Event, MAX_RESUMES, MAX_TRIES, ProbeState, Record, TurnCause};
@@ -28,7 +30,7 @@ pub struct Story {
 
 impl Story {
     /// Adds one record, and returns the invariant that it breaks.
-    pub fn hear(&mut self, plan: &NodePlan, record: &Record) -> Option<(Invariant, String)> {
+    pub fn check_record(&mut self, plan: &NodePlan, record: &Record) -> Option<(Invariant, String)> {
         match &record.event {
             Event::Intent { step, attempt } => self.intent(plan, step, *attempt),
             Event::Outcome { step, ok, proof, fault, .. } => {
@@ -37,16 +39,16 @@ impl Story {
                 }
                 // Another holder of the node may have done the step, so its outcome is as unknown as after a broken
                 // channel.
-                let doubt = fault.as_ref().is_some_and(|fault| {
+                let is_outcome_unknown = fault.as_ref().is_some_and(|fault| {
                     fault.kind.leaves_outcome_unknown() || fault.kind == belay_engine::FaultKind::Fenced
                 });
-                if !doubt {
+                if !is_outcome_unknown {
                     self.unknown = None;
                 }
                 if *ok {
                     self.done.insert(step.clone());
                     self.learn(plan, step, proof);
-                } else if let Some(fault) = fault.as_ref().filter(|_| !doubt) {
+                } else if let Some(fault) = fault.as_ref().filter(|_| !is_outcome_unknown) {
                     let stale = fault.kind == belay_engine::FaultKind::Stale;
                     let tries = self.tries.get(step).copied().unwrap_or(0);
                     if stale && tries < MAX_TRIES {
@@ -76,8 +78,8 @@ impl Story {
                 if self.end == Some(EndState::NeedsHuman) {
                     // The gate's no was about a K3s that may have ended, so find out again which one runs now.
                     if self.failed.as_ref().is_some_and(|step| step.ends_with(".gate") || step.ends_with(".soak")) {
-                        let way = self.way(plan);
-                        way.iter().filter(|step| step.kind == StepKind::Start).for_each(|step| {
+                        let steps = self.current_steps(plan);
+                        steps.iter().filter(|step| step.kind == StepKind::Start).for_each(|step| {
                             self.done.remove(&step.id);
                         });
                     }
@@ -96,10 +98,11 @@ impl Story {
             }
             Event::End { state, .. } => {
                 self.end = Some(*state);
-                let way = self.way(plan);
-                let open = way.iter().find(|step| !self.done.contains(&step.id));
-                let whole = *state == EndState::NeedsHuman || *state == EndState::Unchanged || open.is_none();
-                (!whole).then(|| (Invariant::Regated, format!("{state} without {}", open.map_or("", |step| &step.id))))
+                let steps = self.current_steps(plan);
+                let open = steps.iter().find(|step| !self.done.contains(&step.id));
+                let is_complete = *state == EndState::NeedsHuman || *state == EndState::Unchanged || open.is_none();
+                (!is_complete)
+                    .then(|| (Invariant::Regated, format!("{state} without {}", open.map_or("", |step| &step.id))))
             }
             _ => None,
         }
@@ -110,24 +113,26 @@ impl Story {
         let ran = belay_steps::stored::has_new_version_run(proof);
         if ran && self.turn == Some(Reached::Stopped) && plan.has_second_way_back_from(Reached::Started) {
             self.turn = Some(Reached::Started);
-            let before = self.way(plan).into_iter().take_while(|other| other.id != step);
+            let before = self.current_steps(plan).into_iter().take_while(|other| other.id != step);
             self.done.extend(before.map(|other| other.id));
         }
     }
 
-    fn way(&self, plan: &NodePlan) -> Vec<Step> {
+    /// The steps of the plan, or those of the rollback once it has started.
+    fn current_steps(&self, plan: &NodePlan) -> Vec<Step> {
         self.turn.map_or_else(|| plan.steps().cloned().collect(), |reached| plan.inverse(reached))
     }
 
+    /// Marks the steps that must be repeated after `step` has reported a stale result.
     fn forget(&mut self, plan: &NodePlan, step: &str) {
         use StepKind::{PutBack, Restore, SaveRollbackCopy, Stop, Swap, SwapBack};
         if step.ends_with("swap-back") {
             self.turn = Some(Reached::Started);
         }
-        let way = self.way(plan);
-        if way.iter().any(|other| other.id == step) || self.turn.is_some() {
+        let steps = self.current_steps(plan);
+        if steps.iter().any(|other| other.id == step) || self.turn.is_some() {
             let again = |kind| matches!(kind, Stop | SaveRollbackCopy | Swap | Restore | PutBack | SwapBack);
-            way.iter().filter(|other| again(other.kind)).for_each(|other| {
+            steps.iter().filter(|other| again(other.kind)).for_each(|other| {
                 self.done.remove(&other.id);
             });
         }
@@ -135,10 +140,10 @@ impl Story {
 
     fn intent(&mut self, plan: &NodePlan, id: &str, attempt: u32) -> Option<(Invariant, String)> {
         let step = plan.any_step(id)?;
-        let way = self.way(plan);
+        let steps = self.current_steps(plan);
         let unknown = self.unknown.replace(id.to_owned());
         let tries = self.tries.entry(id.to_owned()).or_insert(0);
-        let again = *tries;
+        let earlier_tries = *tries;
         *tries += 1;
         self.begun.insert(step.kind);
         if *tries > MAX_TRIES || attempt != *tries {
@@ -150,8 +155,8 @@ impl Story {
                 return Some((Invariant::ProbedFirst, format!("{id} begun, and the outcome of {unknown} is unknown")));
             }
         }
-        let place = way.iter().position(|other| other.id == id);
-        let Some(place) = place else {
+        let position = steps.iter().position(|other| other.id == id);
+        let Some(position) = position else {
             return Some((Invariant::Budgets, format!("{id} begun, which is not on the way the run is on")));
         };
         if let Some(stale) = self.stale.take()
@@ -160,18 +165,18 @@ impl Story {
             return Some((Invariant::Regated, format!("{id} begun after {stale} was stale")));
         }
         if let Some(failed) = self.failed.take()
-            && (self.turn.is_none() || failed != id && again == 0)
+            && (self.turn.is_none() || failed != id && earlier_tries == 0)
             && self.turn.is_none()
         {
             return Some((Invariant::Regated, format!("{id} begun after {failed} failed")));
         }
-        let open = way.iter().take(place).find(|other| !self.done.contains(&other.id));
+        let open = steps.iter().take(position).find(|other| !self.done.contains(&other.id));
         if let Some(open) = open {
             return Some((Invariant::Regated, format!("{id} begun before {} is done", open.id)));
         }
-        let done = |kind| way.iter().any(|other| other.kind == kind && self.done.contains(&other.id));
+        let done = |kind| steps.iter().any(|other| other.kind == kind && self.done.contains(&other.id));
         let forward = self.turn.is_none();
-        let first = match step.kind {
+        let violated = match step.kind {
             StepKind::Stop if forward && !done(StepKind::ProveBackup) => Some(Invariant::ReceiptFirst),
             StepKind::Swap if !done(StepKind::SaveRollbackCopy) => Some(Invariant::WayBackStays),
             StepKind::Commit if plan.steps().any(|s| s.kind == StepKind::Soak) && !done(StepKind::Soak) => {
@@ -180,7 +185,7 @@ impl Story {
             StepKind::Swap | StepKind::Restore if !done(StepKind::Stage) => Some(Invariant::VerifiedFirst),
             _ => None,
         };
-        first.map(|invariant| (invariant, format!("{id} is out of order")))
+        violated.map(|invariant| (invariant, format!("{id} is out of order")))
     }
 
     fn turned(&mut self, plan: &NodePlan, reached: Reached, cause: &TurnCause) -> Option<(Invariant, String)> {
@@ -195,15 +200,15 @@ impl Story {
         if let Some(stale) = self.stale.as_ref().filter(|stale| cause.step.as_ref() == Some(*stale)) {
             return Some((Invariant::Regated, format!("it turns because {stale} was stale, and did not do it again")));
         }
-        let first = self.turn.is_none();
+        let is_first_turn = self.turn.is_none();
         self.turns += 1;
         (self.turn, self.failed, self.stale, self.unknown) = (Some(reached), None, None, None);
         // The guard releases a node only if no `stop` has begun there, whatever the coordinator intended.
-        let let_go = reached == Reached::Prepared && cause.why == GUARD_ACTED;
-        if first && reached < least && !let_go {
+        let was_released = reached == Reached::Prepared && cause.why == GUARD_ACTED;
+        if is_first_turn && reached < least && !was_released {
             return Some((Invariant::IntentFirst, format!("it turns at {reached:?}, and {least:?} was begun")));
         }
-        let most = 1 + u32::from(plan.has_second_way_back_from(Reached::Started));
-        (self.turns > most).then(|| (Invariant::Budgets, format!("it turned {} times", self.turns)))
+        let max_turns = 1 + u32::from(plan.has_second_way_back_from(Reached::Started));
+        (self.turns > max_turns).then(|| (Invariant::Budgets, format!("it turned {} times", self.turns)))
     }
 }

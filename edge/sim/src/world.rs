@@ -69,7 +69,7 @@ pub struct Lease {
 
 /// When the administrator starts K3s by hand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Hand {
+pub enum ManualStart {
     Before,
     After,
     /// After this number of lines of an exchange.
@@ -87,24 +87,26 @@ pub enum LinkFate {
     Down(u32),
 }
 
+/// The state of one simulated run. All times are in milliseconds.
 pub struct World {
     pub dice: Dice,
     pub shape: Rc<Shape>,
     /// The longest deadline of any step.
-    pub longest: u64,
+    pub longest_step: u64,
     pub lease_length: u64,
     pub node: Rc<RefCell<Platter>>,
+    /// The disk of the coordinator's machine. It is the node's disk if the run is local.
     pub desk: Rc<RefCell<Platter>>,
     pub up: u64,
     pub wall: i64,
     pub boot: u64,
     pub k3s: Option<Life>,
     /// The `InvocationID` that systemd shows; 0 after a boot.
-    pub shown: u64,
-    pub lives: u64,
+    pub invocation_id: u64,
+    pub invocations: u64,
     pub release: Release,
     /// Whether the old version works with the data of the new one.
-    pub holds: bool,
+    pub old_works_on_new_data: bool,
     pub lease: Option<Lease>,
     pub planned: Vec<Planned>,
     /// Faults that the driver of the coordinators applies.
@@ -115,13 +117,17 @@ pub struct World {
     pub fired: Vec<(Station, FaultKind)>,
     pub station: Option<Station>,
     pub link: LinkFate,
+    /// Delayed requests, each with the number of calls to `advance` that it still waits.
     pub late: Vec<(Request, u32)>,
-    pub hand: Option<Hand>,
+    pub manual_start: Option<ManualStart>,
     pub fail_effect: bool,
+    /// The newest generation that has acted on the node.
     pub generation_floor: u64,
     pub acknowledged: Vec<Acknowledged>,
+    /// The highest revision that clients have seen.
     pub seen: u64,
     pub new_ran_on: Option<Inode>,
+    /// The inode of `server/` before the run.
     pub original: Inode,
     pub stops: u32,
     pub committed: bool,
@@ -143,11 +149,11 @@ impl World {
         let armed = shape.plan.steps().skip_while(|step| step.kind != StepKind::ArmGuard);
         let silent = |step: &Step| step.deadline.as_millis().saturating_sub(step.length.map_or(0, Span::as_millis));
         let longest = armed.map(silent).max().unwrap_or(0);
-        let original = places::furnish(&mut node.borrow_mut(), shape.restores_data());
+        let original = places::install_k3s(&mut node.borrow_mut(), shape.restores_data());
         let lease_length = shape.plan.steps().find_map(|step| step.lease).map_or(0, Span::as_millis);
         let mut world = Self {
             dice,
-            longest,
+            longest_step: longest,
             lease_length,
             node,
             desk,
@@ -155,10 +161,10 @@ impl World {
             wall: 1_800_000_000_000,
             boot: 1,
             k3s: None,
-            shown: 0,
-            lives: 0,
+            invocation_id: 0,
+            invocations: 0,
             release: Release::Good,
-            holds: true,
+            old_works_on_new_data: true,
             lease: None,
             planned: Vec::new(),
             driver: Vec::new(),
@@ -168,7 +174,7 @@ impl World {
             station: None,
             link: LinkFate::Fine,
             late: Vec::new(),
-            hand: None,
+            manual_start: None,
             fail_effect: false,
             generation_floor: 0,
             acknowledged: Vec::new(),
@@ -188,7 +194,7 @@ impl World {
         world
     }
 
-    pub fn say(&mut self, what: impl FnOnce() -> String) {
+    pub fn log_trace(&mut self, what: impl FnOnce() -> String) {
         if let Some(trace) = &mut self.trace {
             trace.push(format!("{:>10} {}", self.up, what()));
         }
@@ -196,19 +202,19 @@ impl World {
 
     pub fn violate(&mut self, invariant: Invariant, what: impl Into<String>) {
         let what = what.into();
-        self.say(|| format!("!! {invariant}: {what}"));
+        self.log_trace(|| format!("!! {invariant}: {what}"));
         if self.violation.is_none() {
             self.violation = Some(Violation { invariant, what });
         }
     }
 
     #[must_use]
-    pub fn is_binary(&self) -> bool {
+    pub fn is_binary_only(&self) -> bool {
         self.shape.plan.way_back.class == RollbackMode::Binary
     }
 
     #[must_use]
-    pub fn at_path(&self, path: &str) -> Option<Version> {
+    pub fn version_at(&self, path: &str) -> Option<Version> {
         match self.node.borrow().read(Path::new(path)).ok()? {
             places::OLD => Some(Version::Old),
             places::NEW => Some(Version::New),
@@ -234,9 +240,9 @@ impl World {
     /// Activates the faults of this station.
     pub fn arrive(&mut self, station: Station) {
         self.station = Some(station);
-        while let Some(place) = self.planned.iter().position(|planned| planned.station == station) {
-            let Planned { fault, nth, .. } = self.planned.swap_remove(place);
-            self.say(|| format!("-- {station}: {fault:?} ({nth})"));
+        while let Some(index) = self.planned.iter().position(|planned| planned.station == station) {
+            let Planned { fault, nth, .. } = self.planned.swap_remove(index);
+            self.log_trace(|| format!("-- {station}: {fault:?} ({nth})"));
             let (desk, node) = (Rc::clone(&self.desk), Rc::clone(&self.node));
             let arm = |fault, group| Some(Armed { fault, group, left: nth });
             match fault {
@@ -248,10 +254,10 @@ impl World {
                 FaultKind::Late => self.link = LinkFate::Late,
                 FaultKind::LinkDown => self.link = LinkFate::Down(7),
                 FaultKind::HandStart => {
-                    self.hand = Some(match nth % 3 {
-                        0 => Hand::Before,
-                        1 => Hand::After,
-                        _ => Hand::Between(nth / 3 % 4),
+                    self.manual_start = Some(match nth % 3 {
+                        0 => ManualStart::Before,
+                        1 => ManualStart::After,
+                        _ => ManualStart::Between(nth / 3 % 4),
                     });
                 }
                 FaultKind::Fails => self.fail_effect = true,
@@ -263,7 +269,7 @@ impl World {
                 FaultKind::K3sDies => {
                     if self.k3s.is_some() {
                         self.happened(fault);
-                        self.say(|| "K3s dies".to_owned());
+                        self.log_trace(|| "K3s dies".to_owned());
                         self.k3s = None;
                         self.start_k3s();
                     }
@@ -284,8 +290,8 @@ impl World {
 
     /// Takes a fault for the driver that was activated at the last station.
     pub fn take(&mut self, which: impl Fn(FaultKind) -> bool) -> Option<FaultKind> {
-        let place = self.driver.iter().position(|(_, fault)| which(*fault))?;
-        let (station, fault) = self.driver.swap_remove(place);
+        let index = self.driver.iter().position(|(_, fault)| which(*fault))?;
+        let (station, fault) = self.driver.swap_remove(index);
         self.fired.push((station, fault));
         Some(fault)
     }
@@ -301,18 +307,18 @@ impl World {
         for platter in [Rc::clone(&self.desk), Rc::clone(&self.node)] {
             let happened: Vec<DiskFault> = platter.borrow_mut().happened.drain(..).collect();
             for fault in happened {
-                let same = |armed: &&(Station, FaultKind)| {
-                    armed.1 == FaultKind::Coordinator(fault) || armed.1 == FaultKind::Helper(fault)
+                let same = |(_, kind): &&(Station, FaultKind)| {
+                    *kind == FaultKind::Coordinator(fault) || *kind == FaultKind::Helper(fault)
                 };
                 if let Some(armed) = self.armed.iter().rev().find(same).copied() {
-                    self.say(|| format!("-- it happens: {:?}", armed.1));
+                    self.log_trace(|| format!("-- it happens: {:?}", armed.1));
                     self.fired.push(armed);
                 }
             }
         }
-        if !self.node.borrow().power && (self.k3s.is_some() || self.shown != 0) {
-            self.say(|| "the node is without power".to_owned());
-            (self.k3s, self.shown, self.lease) = (None, 0, None);
+        if !self.node.borrow().power && (self.k3s.is_some() || self.invocation_id != 0) {
+            self.log_trace(|| "the node is without power".to_owned());
+            (self.k3s, self.invocation_id, self.lease) = (None, 0, None);
         }
     }
 
@@ -332,7 +338,7 @@ impl World {
         self.late.iter_mut().for_each(|(_, left)| *left -= 1);
         for request in due {
             if self.node.borrow().power {
-                self.say(|| format!("a late request arrives: {request:?}"));
+                self.log_trace(|| format!("a late request arrives: {request:?}"));
                 let _ = helper::serve(self, &request, true);
                 self.settle();
             }
@@ -346,11 +352,11 @@ impl World {
             false => self.up >= lease.until_up,
         };
         if over && self.node.borrow().power {
-            if self.up < lease.renewed_up + self.longest {
+            if self.up < lease.renewed_up + self.longest_step {
                 let silent = self.up - lease.renewed_up;
                 self.violate(
                     Invariant::GuardInTime,
-                    format!("it acted after {silent} ms, a step may take {}", self.longest),
+                    format!("it acted after {silent} ms, a step may take {}", self.longest_step),
                 );
             }
             helper::guard(self);
@@ -375,10 +381,10 @@ impl World {
     /// The power returns: the boot unit runs, then K3s, then the guard's timer.
     pub fn boot(&mut self) {
         self.boot += 1;
-        (self.up, self.shown, self.k3s, self.lease) = (0, 0, None, None);
+        (self.up, self.invocation_id, self.k3s, self.lease) = (0, 0, None, None);
         self.node.borrow_mut().power = true;
         let boot = self.boot;
-        self.say(|| format!("the node boots ({boot})"));
+        self.log_trace(|| format!("the node boots ({boot})"));
         if self.exists(places::BOOT_UNIT) {
             helper::recover(self);
         }

@@ -106,10 +106,13 @@ fn node_by_inventory(node: Option<Destination>, command: &Command) -> Result<Opt
         Command::Restore(args) => (&args.back.nodes, false),
         _ => return Ok(node),
     };
-    let is_open = node.as_ref().map_or_else(|| may_choose && !has_k3s_service(), |node| node.user().is_none());
-    match nodes.inventory.as_ref().filter(|_| is_open) {
-        Some(file) => Inventory::read(file)?.server(node.as_ref()).map(Some),
-        None => Ok(node),
+    let needs_inventory = match &node {
+        Some(node) => node.user().is_none(),
+        None => may_choose && !has_k3s_service(),
+    };
+    match &nodes.inventory {
+        Some(file) if needs_inventory => Inventory::read(file)?.server(node.as_ref()).map(Some),
+        _ => Ok(node),
     }
 }
 

@@ -58,7 +58,8 @@ impl Display {
     #[must_use]
     pub fn new(plan: &Plan) -> Self {
         // Debug log output would garble the live lines.
-        let (style, live) = (output::style(), std::io::stderr().is_terminal() && !log::log_enabled!(log::Level::Debug));
+        let live = std::io::stderr().is_terminal() && !log::log_enabled!(log::Level::Debug);
+        let style = output::style();
         let screen = if live && !style.ascii {
             Screen::Live(Live::new(style))
         } else {
@@ -158,8 +159,8 @@ impl Sink for Display {
     }
 
     fn progress(&mut self, progress: &Progress) {
-        let at_work = self.lines.iter().find(|(_, lines)| lines.current_step() == Some(progress.step.as_str()));
-        if let Some((node, is_the_api)) = at_work.map(|(node, lines)| (node.clone(), lines.is_the_api)) {
+        let active_node = self.lines.iter().find(|(_, lines)| lines.current_step() == Some(progress.step.as_str()));
+        if let Some((node, is_the_api)) = active_node.map(|(node, lines)| (node.clone(), lines.is_the_api)) {
             if let Some(up) = progress.api.filter(|_| is_the_api) {
                 self.api.record_probe(up, Span::from(self.began.elapsed()));
             }

@@ -73,7 +73,8 @@ fn print_preview(error: &Error, loss: &LostWrites) {
 
 fn print_lost_objects(loss: &LostWrites) {
     let lost = &loss.lost;
-    let (style, mut objects) = (output::style(), loss.objects());
+    let style = output::style();
+    let mut objects = loss.objects();
     objects.retain(|object| object.author() == Author::User && object.change != Change::CameAndWent);
     // List lost objects first.
     objects.sort_by_key(|object| !object.can_be_applied());

@@ -72,12 +72,14 @@ impl Screen for Terminal {
 
     fn sinks(&self, plan: &Plan) -> Vec<Box<dyn Sink>> {
         // Only the display shows the kubeconfig of a clone that is kept running.
-        let stays = plan.nodes.iter().any(|node| node.steps().any(|step| step.kind == StepKind::Stay));
-        if output::is_text() || stays { vec![Box::new(Display::new(plan))] } else { Vec::new() }
+        let keeps_clone_running = plan.nodes.iter().any(|node| node.steps().any(|step| step.kind == StepKind::Stay));
+        if output::is_text() || keeps_clone_running { vec![Box::new(Display::new(plan))] } else { Vec::new() }
     }
 
     fn show_end(&self, ended: &Ended) {
-        if let Some(report) = ended.report.as_ref().filter(|_| output::is_text()) {
+        if let Some(report) = &ended.report
+            && output::is_text()
+        {
             let text = if output::style().brief { belay_report::outcome_text } else { belay_report::text };
             if !std::io::stderr().is_terminal() {
                 // The live display ends with a blank line of its own.
@@ -102,7 +104,10 @@ pub fn show_outcome(outcome: Outcome) -> Result<Exit, Error> {
             output::show(&prepared.plan, || plan_text(&prepared) + "\nNothing was changed (--dry-run).\n")
         }
         Outcome::Ran(ended) => {
-            ended.report.iter().try_for_each(|report| output::show(report, String::new).map(drop))?;
+            if let Some(report) = &ended.report {
+                // `show_end` has already printed the text.
+                output::show(report, String::new)?;
+            }
             Ok(ended.exit)
         }
     }
@@ -127,9 +132,9 @@ fn verdict_text(prepared: &Prepared) -> String {
             return tasks.iter().map(says).collect();
         }
         Begin::New(facts) => {
-            let all = warnings.len() + output::warnings_printed();
-            let verdict = format!("The plan is ready, with {}.", count(all, "warning", "warnings"));
-            let verdict = style.paragraph(if all == 0 { Mark::Yes } else { Mark::Unsure }, &verdict);
+            let warning_count = warnings.len() + output::warnings_printed();
+            let verdict = format!("The plan is ready, with {}.", count(warning_count, "warning", "warnings"));
+            let verdict = style.paragraph(if warning_count == 0 { Mark::Yes } else { Mark::Unsure }, &verdict);
             verdict + &past_rehearsals_text(facts, Some(&plan.to), false, style)
         }
     };
@@ -141,12 +146,12 @@ fn verdict_text(prepared: &Prepared) -> String {
             style.paragraph(Mark::Unsure, &belay_report::statement(it)) + &evidence
         };
         // Show all warnings for a reboot: `belay check` does not list them, and a reboot cannot be rolled back.
-        let most = if plan.goal() == belay_plan::Goal::Reboot { warnings.len() } else { MAX_WARNINGS };
-        text.extend(warnings.iter().take(most).map(line));
-        let rest: Vec<String> = warnings.iter().skip(most).map(|it| it.rule.to_string()).collect();
-        text.extend(
-            (!rest.is_empty()).then(|| style.paragraph(Mark::Unsure, &format!("also: {}", belay_report::names(&rest)))),
-        );
+        let max_shown = if plan.goal() == belay_plan::Goal::Reboot { warnings.len() } else { MAX_WARNINGS };
+        text.extend(warnings.iter().take(max_shown).map(line));
+        let rest: Vec<String> = warnings.iter().skip(max_shown).map(|it| it.rule.to_string()).collect();
+        if !rest.is_empty() {
+            text += &style.paragraph(Mark::Unsure, &format!("also: {}", belay_report::names(&rest)));
+        }
     } else if !findings.is_empty() {
         text += &belay_report::findings_text(findings, true, style);
     }
@@ -171,7 +176,8 @@ fn series_text(Prepared { plan, later, .. }: &Prepared) -> String {
 
 /// The verdict, the plan, and what it does to workloads.
 pub fn plan_text(prepared: &Prepared) -> String {
-    let (Prepared { plan, preview, .. }, style) = (prepared, output::style());
+    let Prepared { plan, preview, .. } = prepared;
+    let style = output::style();
     let mut text = verdict_text(prepared);
     if matches!(prepared.begin, Begin::Close(_)) {
         return text;

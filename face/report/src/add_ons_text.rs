@@ -26,26 +26,33 @@ pub(crate) fn add_ons_rows(add_ons: &AddOns) -> Vec<(&'static str, String)> {
     });
     let traefik = "where possible, Belay first replaces Traefik's pods with ones that shut down gracefully; long connections reconnect";
     let balancers = add_ons.spare_balancers.then_some("spare pods keep the load balancer addresses available");
-    let sites = add_ons.outgoing_traefik.iter().map(|_| traefik).chain(balancers).collect::<Vec<_>>().join(" · ");
-    let sites = Some(sites).filter(|sites| !sites.is_empty());
-    let kept =
-        add_ons.kept.iter().map(|it| format!("{} on {} ({})", last(&it.workload, '/'), last(&it.image, ':'), it.why));
-    let kept = kept.reduce(|all, next| format!("{all} · {next}"));
+    let ingress = add_ons.outgoing_traefik.iter().map(|_| traefik).chain(balancers).collect::<Vec<_>>().join(" · ");
+    let ingress = Some(ingress).filter(|ingress| !ingress.is_empty());
+    let pinned = add_ons
+        .kept
+        .iter()
+        .map(|it| format!("{} on {} ({})", last_segment(&it.workload, '/'), last_segment(&it.image, ':'), it.why));
+    let pinned = pinned.reduce(|all, next| format!("{all} · {next}"));
     let rows = [
         ("add-ons", Some(replaced)),
-        ("pinned", kept),
+        ("pinned", pinned),
         ("images", images),
         ("DNS", dns.map(str::to_owned)),
-        ("Ingress", sites),
+        ("Ingress", ingress),
     ];
     rows.into_iter().filter_map(|(label, text)| Some((label, text?))).collect()
 }
 
 /// `coredns (1.14.1 → 1.14.4)`
 fn describe(add_on: &Replaced) -> String {
-    format!("{} ({} → {})", last(&add_on.workload, '/'), last(&add_on.from, ':'), last(&add_on.to, ':'))
+    format!(
+        "{} ({} → {})",
+        last_segment(&add_on.workload, '/'),
+        last_segment(&add_on.from, ':'),
+        last_segment(&add_on.to, ':')
+    )
 }
 
-fn last(text: &str, after: char) -> &str {
+fn last_segment(text: &str, after: char) -> &str {
     text.rsplit(after).next().unwrap_or_default()
 }

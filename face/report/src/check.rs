@@ -34,7 +34,7 @@ impl CheckReport<'_> {
 }
 
 /// The node to which a finding belongs, or `cluster`.
-fn place(finding: &Finding) -> &str {
+fn node_or_cluster(finding: &Finding) -> &str {
     finding.node.as_deref().unwrap_or("cluster")
 }
 

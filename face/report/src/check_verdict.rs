@@ -23,12 +23,13 @@ impl Tally {
     pub fn of(findings: &[Finding]) -> Self {
         let mut tally = Self::default();
         for finding in distinct(findings) {
-            *match finding.severity {
+            let counter = match finding.severity {
                 _ if finding.accepted.is_some() => &mut tally.accepted,
                 Severity::Block => &mut tally.blockers,
                 Severity::Warn => &mut tally.warnings,
                 Severity::Info => &mut tally.notes,
-            } += 1;
+            };
+            *counter += 1;
         }
         tally
     }
@@ -88,10 +89,10 @@ impl CheckVerdict<'_> {
     pub fn text(&self, style: Style) -> String {
         let tally = Tally::of(self.findings).with_warnings(self.other_warnings);
         let (coverage, is_complete) = self.coverage();
-        let blocks = |it: &&Finding| it.accepted.is_none() && it.severity == Severity::Block;
+        let is_blocker = |it: &&Finding| it.accepted.is_none() && it.severity == Severity::Block;
         // A plan does not read the folders of manifests.
         let is_blocked =
-            self.findings.iter().chain(self.known).filter(blocks).any(|it| !it.rule.starts_with("belay-folder-"));
+            self.findings.iter().chain(self.known).filter(is_blocker).any(|it| !it.rule.starts_with("belay-folder-"));
         let breaks_manifests = self.has("belay-folder-chart-excludes-target") || self.has("belay-folder-traefik-v2");
         let verdict = match self.to {
             _ if tally.blockers == 0 && !self.known.is_empty() => "Compared with the baseline".to_owned(),
@@ -106,7 +107,7 @@ impl CheckVerdict<'_> {
             None if is_blocked => "Cannot upgrade yet".to_owned(),
             None => "Checked the current state".to_owned(),
         };
-        let new = match (self.known.len(), is_blocked && tally.blockers == 0) {
+        let baseline_note = match (self.known.len(), is_blocked && tally.blockers == 0) {
             (0, _) => String::new(),
             (known, false) => format!("; {known} more in the baseline"),
             (known, true) => format!("; {known} more in the baseline, which still block an upgrade"),
@@ -115,14 +116,13 @@ impl CheckVerdict<'_> {
             Mark::Yes if is_blocked || !is_complete => Mark::Unsure,
             mark => mark,
         };
-        let mut text = style.paragraph(mark, format!("{verdict}: {tally}{new}. {coverage}").trim_end());
-        text.extend(
-            cluster_sentence(self.facts)
-                .as_deref()
-                .into_iter()
-                .chain(self.age)
-                .map(|it| style.paragraph(Mark::Known, it)),
-        );
+        let mut text = style.paragraph(mark, format!("{verdict}: {tally}{baseline_note}. {coverage}").trim_end());
+        if let Some(cluster) = cluster_sentence(self.facts) {
+            text += &style.paragraph(Mark::Known, &cluster);
+        }
+        if let Some(age) = self.age {
+            text += &style.paragraph(Mark::Known, age);
+        }
         text
     }
 
@@ -163,17 +163,22 @@ impl CheckVerdict<'_> {
             let is_complete = self.facts.unread.is_empty();
             return (if is_complete { "" } else { "Some facts could not be read." }.to_owned(), is_complete);
         }
-        let seen: Vec<&str> = self.facts.nodes.iter().map(|node| node.name.as_str()).collect();
+        let checked: Vec<&str> = self.facts.nodes.iter().map(|node| node.name.as_str()).collect();
         let listed = self.facts.cluster.iter().flat_map(|cluster| &cluster.nodes).map(|node| &node.name);
-        let is_unseen = |name: &&String| !seen.iter().any(|it| it.eq_ignore_ascii_case(name));
-        let unseen: BTreeSet<&String> = listed.filter(is_unseen).chain(self.unreached).collect();
+        let is_unchecked = |name: &&String| !checked.iter().any(|it| it.eq_ignore_ascii_case(name));
+        let unchecked: BTreeSet<&String> = listed.filter(is_unchecked).chain(self.unreached).collect();
         let is_listed = self.facts.cluster.as_ref().is_some_and(|cluster| !cluster.nodes.is_empty());
-        match seen.as_slice() {
-            _ if !unseen.is_empty() => {
-                let all = seen.len() + unseen.len();
-                (format!("Checked {} of {all} nodes, but not {}.", seen.len(), names(&Vec::from_iter(unseen))), false)
+        match checked.as_slice() {
+            _ if !unchecked.is_empty() => {
+                let all = checked.len() + unchecked.len();
+                (
+                    format!("Checked {} of {all} nodes, but not {}.", checked.len(), names(&Vec::from_iter(unchecked))),
+                    false,
+                )
             }
-            _ if !is_listed => (format!("Checked only {}: the list of nodes could not be read.", names(&seen)), false),
+            _ if !is_listed => {
+                (format!("Checked only {}: the list of nodes could not be read.", names(&checked)), false)
+            }
             [only] => (format!("Checked {only}, the only node."), true),
             all => (format!("Checked all {} nodes.", all.len()), true),
         }
@@ -205,7 +210,7 @@ pub fn needs_node_text(facts: &Facts, to: Option<&K3sVersion>, style: Style) -> 
 }
 
 fn needs_node_sentence(facts: &Facts, to: Option<&K3sVersion>) -> Option<String> {
-    let cluster = facts.cluster.as_ref().filter(|_| facts.api.is_some())?;
+    let (Some(cluster), Some(_)) = (&facts.cluster, &facts.api) else { return None };
     let address = cluster.nodes.iter().filter(|node| node.has_api()).find_map(|node| node.address.as_deref());
     // The user may paste this command into a shell, and the address comes from the node, so it is untrusted.
     let address = address.filter(|it| it.parse::<std::net::Ipv4Addr>().is_ok()).unwrap_or("SERVER");

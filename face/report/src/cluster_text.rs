@@ -17,35 +17,37 @@ pub fn cluster_plan_text(plan: &Plan, style: Style) -> String {
     if plan.is_single_server() {
         return plan_text(first, style);
     }
-    let (nodes, reboots) = (count(plan.nodes.len(), "node", "nodes"), plan.goal() == Goal::Reboot);
-    let title = if reboots { format!("reboot of {nodes}") } else { format!("{nodes} to {}", plan.to) };
+    let nodes = count(plan.nodes.len(), "node", "nodes");
+    let is_reboot = plan.goal() == Goal::Reboot;
+    let title = if is_reboot { format!("reboot of {nodes}") } else { format!("{nodes} to {}", plan.to) };
     let mut text = format!("{}\n\n", style.bold(&title));
-    let receive = plan.nodes.iter().filter(|node| node.steps().any(|step| step.kind == StepKind::ReceiveBackup));
-    let receive: Vec<&str> = receive.map(NodePlan::node).collect();
-    if !receive.is_empty() {
-        let _ = writeln!(text, "  Belay copies the backup to {}.", receive.join(", "));
+    let receivers = plan.nodes.iter().filter(|node| node.steps().any(|step| step.kind == StepKind::ReceiveBackup));
+    let receivers: Vec<&str> = receivers.map(NodePlan::node).collect();
+    if !receivers.is_empty() {
+        let _ = writeln!(text, "  Belay copies the backup to {}.", receivers.join(", "));
     }
-    if !reboots {
+    if !is_reboot {
         let _ = writeln!(text, "  The binary is staged on every node before the first one stops. Then:");
     }
     for (position, group) in plan.order.iter().enumerate() {
         text.push_str(&style.row(&format!("{}.", position + 1), 3, &describe_group(plan, group, style)));
     }
     if !plan.without.is_empty() {
-        let so = if reboots { "" } else { " They keep their version." };
-        let _ = writeln!(text, "  Left out: {}.{so}", plan.without.join(", "));
+        let consequence = if is_reboot { "" } else { " They keep their version." };
+        let _ = writeln!(text, "  Left out: {}.{consequence}", plan.without.join(", "));
     }
     for sentence in about_several_servers(plan).into_iter().chain(restarts_among_servers(plan)) {
         text.push_str(&style.paragraph(Mark::Plain, &sentence));
     }
-    if reboots {
+    if is_reboot {
         let _ = writeln!(text, "  If a node is unhealthy after its reboot, no further node is rebooted.");
     } else if !first.is_restored_together() {
         let _ = writeln!(text, "  If a node fails a health check, it is rolled back and the run stops.");
     }
     let _ = write!(text, "\n{}", plan_text(first, style));
     // Etcd-only servers are upgraded first, and restart no operators.
-    let restarts = plan.nodes.iter().find_map(|node| node.restarts.as_ref()).filter(|_| first.restarts.is_none());
+    let restarts =
+        if first.restarts.is_none() { plan.nodes.iter().find_map(|node| node.restarts.as_ref()) } else { None };
     let of_cluster = restarts.into_iter().flat_map(restart_rows).chain(storage_row(plan));
     for (label, says) in of_cluster.chain(plan.nodes.iter().skip(1).flat_map(host_rows)) {
         text.push_str(&style.row(label, 12, &says));
@@ -56,35 +58,35 @@ pub fn cluster_plan_text(plan: &Plan, style: Style) -> String {
 /// Describes how an upgrade of several servers affects the API, and where its point of no return is.
 fn about_several_servers(plan: &Plan) -> Vec<String> {
     let members = || plan.nodes.iter().filter(|node| node.way_back.class.is_of_member());
-    let is_all_alike = members().all(|node| node.has_api() && node.way_back.class != RollbackMode::External);
+    let all_run_api_and_etcd = members().all(|node| node.has_api() && node.way_back.class != RollbackMode::External);
     // An agent may host the database, so rebooting it can take the API down too.
-    let counts = |node: &&NodePlan| node.way_back.class.is_of_member() || node.goal == Goal::Reboot;
-    let away: Vec<&NodePlan> =
-        plan.nodes.iter().filter(counts).filter(|node| node.expect.api_gap != Span::ZERO).collect();
-    let gap = away.iter().map(|node| node.expect.api_gap).max().map(planned_duration);
-    let asked = match members().any(|node| node.way_back.class != RollbackMode::External) {
-        true if is_all_alike => "Belay verifies that etcd keeps its quorum",
+    let may_affect_api = |node: &&NodePlan| node.way_back.class.is_of_member() || node.goal == Goal::Reboot;
+    let with_downtime: Vec<&NodePlan> =
+        plan.nodes.iter().filter(may_affect_api).filter(|node| node.expect.api_gap != Span::ZERO).collect();
+    let gap = with_downtime.iter().map(|node| node.expect.api_gap).max().map(planned_duration);
+    let precondition = match members().any(|node| node.way_back.class != RollbackMode::External) {
+        true if all_run_api_and_etcd => "Belay verifies that etcd keeps its quorum",
         true => "Belay verifies that etcd and the API keep working without it",
         false => "the API of another server must be ready",
     };
     let api = match gap {
         _ if members().next().is_none() => return Vec::new(),
-        None => format!("The API stays up: before a server is stopped, {asked}."),
-        Some(gap) if is_all_alike => {
+        None => format!("The API stays up: before a server is stopped, {precondition}."),
+        Some(gap) if all_run_api_and_etcd => {
             format!(
                 "The API is down for about {gap} per server, because etcd loses its quorum when one of two members stops."
             )
         }
         Some(gap) => {
-            let away: Vec<String> = away.iter().map(|node| node.node().to_owned()).collect();
+            let with_downtime: Vec<String> = with_downtime.iter().map(|node| node.node().to_owned()).collect();
             format!(
                 "The API is down for about {gap} while {} restarts, because no other server can take over.",
-                names(&away)
+                names(&with_downtime)
             )
         }
     };
-    let is_ahead = members().any(|node| node.has_only_etcd() && node.from.minor < node.to.minor);
-    let ahead = is_ahead.then(|| {
+    let upgrades_etcd_only_minor = members().any(|node| node.has_only_etcd() && node.from.minor < node.to.minor);
+    let etcd_only_note = upgrades_etcd_only_minor.then(|| {
         "If no API server keeps the new version, the etcd-only servers are rolled back too, as long as etcd allows it."
             .to_owned()
     });
@@ -92,7 +94,7 @@ fn about_several_servers(plan: &Plan) -> Vec<String> {
     let last = last.map(|node| {
         format!("Once {} has started, no server can be rolled back: it is {}.", node.node(), node.way_back.why)
     });
-    std::iter::once(api).chain(ahead).chain(last).collect()
+    std::iter::once(api).chain(etcd_only_note).chain(last).collect()
 }
 
 fn describe_group(plan: &Plan, group: &Group, style: Style) -> String {

@@ -10,8 +10,10 @@ use crate::{Mark, Style};
 const MAX_EVIDENCE: usize = 3;
 /// The minimum number of rules that are grouped because they are unknown for the same reason.
 const MIN_GROUP: usize = 3;
-/// Line limits for brief output. Up to the first, findings include their evidence and fix. Up to the second, they get one line each.
-const BRIEF_LINES: (usize, usize) = (11, 15);
+/// Up to this many lines of brief output, findings include their evidence and fix.
+const MAX_FULL_LINES: usize = 11;
+/// After that, and up to this many lines, findings show only their title.
+const MAX_BRIEF_LINES: usize = 15;
 /// These warnings only recommend the upgrade that the user is about to make, so they are listed last.
 const END_OF_LIFE: [&str; 2] = ["belay-release-end-of-life", "belay-running-end-of-life"];
 
@@ -36,7 +38,11 @@ pub fn findings_text(findings: &[Finding], verbose: bool, style: Style) -> Strin
     let mut warnings: Vec<&Finding> = open(Severity::Warn).collect();
     warnings.sort_by_key(|finding| END_OF_LIFE.contains(&finding.rule.as_str()));
     parts.extend(warnings.iter().map(|finding| full_finding(finding, style)));
-    parts.iter_mut().filter(|_| !style.brief).for_each(|part| part.push('\n'));
+    if !style.brief {
+        for part in &mut parts {
+            part.push('\n');
+        }
+    }
     let (unknown, known): (Vec<&Finding>, Vec<&Finding>) =
         open(Severity::Info).partition(|finding| finding.verdict == Verdict::Unknown);
     parts.extend(known.iter().map(|finding| note_text(finding, style)));
@@ -66,9 +72,9 @@ fn shortened(parts: &[String]) -> String {
     let mut out = String::new();
     for (shown, part) in parts.iter().enumerate() {
         let used = out.lines().count();
-        if used == 0 || used + part.lines().count() <= BRIEF_LINES.0 {
+        if used == 0 || used + part.lines().count() <= MAX_FULL_LINES {
             out.push_str(part);
-        } else if used < BRIEF_LINES.1 {
+        } else if used < MAX_BRIEF_LINES {
             // A title ends with the name of its rule.
             let title = part.split_inclusive("]\n").next().filter(|title| title.ends_with("]\n"));
             out.extend(title.or(part.split_inclusive('\n').next()));
@@ -209,7 +215,8 @@ fn merged(findings: &[Finding], list: NodeList) -> Vec<Finding> {
         let common = finding.node.as_ref().map_or_else(|| finding.clone(), |name| without_node(finding, name));
         let candidates = sets_of_rule.entry(&finding.rule).or_default();
         let same = candidates.iter().find(|index| sets.get(**index).is_some_and(|(other, _)| *other == common));
-        match same.filter(|_| finding.node.is_some()).and_then(|index| sets.get_mut(*index)) {
+        let mergeable = if finding.node.is_some() { same } else { None };
+        match mergeable.and_then(|index| sets.get_mut(*index)) {
             Some((_, members)) => members.push(finding),
             None => {
                 candidates.push(sets.len());

@@ -19,8 +19,10 @@ pub(crate) fn downtime(report: &Report) -> String {
     }
     let is_finished = matches!(report.state(), Some(EndState::Committed | EndState::Restored));
     let api = match (report.single_server(), &report.client_gap) {
-        (Some(own), _) if own.way_back.class.is_of_member() => Some(format!("API of {} {}", own.node, total(&own.api))),
-        (Some(own), _) => Some(format!("API {}", total(&own.api))),
+        (Some(server), _) if server.way_back.class.is_of_member() => {
+            Some(format!("API of {} {}", server.node, total(&server.api)))
+        }
+        (Some(server), _) => Some(format!("API {}", total(&server.api))),
         (None, Some(gap)) if gap.interrupted && !gap.outages.is_empty() => {
             Some(format!("API {} (not measured while the run was interrupted)", gap.figure()))
         }
@@ -42,8 +44,8 @@ pub(crate) fn downtime(report: &Report) -> String {
         .sites
         .iter()
         .filter(|site| site.away > Span::ZERO || site.is_worse() || !site.is_untested() && !site.before.is_refusal());
-    let longest = probed.max_by_key(|site| (site.is_worse(), site.away));
-    let routes = longest.map(|site| {
+    let worst_route = probed.max_by_key(|site| (site.is_worse(), site.away));
+    let routes = worst_route.map(|site| {
         let time = match site.away {
             // Routes are probed too rarely to rule out a short failure.
             Span::ZERO => measured(Span::ZERO, false),

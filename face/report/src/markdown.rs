@@ -32,18 +32,18 @@ pub fn markdown(report: &Report) -> String {
     );
     out.extend(crate::dns_text::dns_sentence(report).map(|says| format!("{}.\n\n", says.replace('\u{a0}', " "))));
     out.extend(in_effect(report).map(|balance| format!("{}\n\n", cell(&advisories_sentence(balance)))));
-    if let Some(own) = report.single_server() {
-        out.push_str(&steps(own));
+    if let Some(node) = report.single_server() {
+        out.push_str(&steps(node));
     } else {
         out.push_str(&nodes(report));
-        out.extend(nodes_text::with_trouble(report).map(|own| format!("\n{}", steps(own))));
+        out.extend(nodes_text::with_trouble(report).map(|node| format!("\n{}", steps(node))));
     }
-    let mut posture = crate::posture_text::posture_lines(report);
-    posture.extend(crate::approval_text::approval_sentence(report));
-    posture.extend(crate::host_text::hook_lines(report).iter().map(|says| format!("hook {says}")));
-    if !posture.is_empty() {
+    let mut notes = crate::posture_text::posture_lines(report);
+    notes.extend(crate::approval_text::approval_sentence(report));
+    notes.extend(crate::host_text::hook_lines(report).iter().map(|says| format!("hook {says}")));
+    if !notes.is_empty() {
         out.push('\n');
-        out.extend(posture.iter().map(|line| format!("- {}\n", cell(line))));
+        out.extend(notes.iter().map(|line| format!("- {}\n", cell(line))));
     }
     if let Some(lost) = report.lost() {
         let (named, more) = lost.first(MAX_OBJECTS);

@@ -7,7 +7,7 @@ use belay_report_model::{NodeReport, Report, what_was_done};
 use crate::{Mark, Style, duration};
 
 /// The maximum number of nodes whose rollback the text explains. The table and the HTML report have all of them.
-const MAX_TOLD: usize = 3;
+const MAX_EXPLAINED: usize = 3;
 
 fn mark(node: &NodeReport) -> Mark {
     match node.state() {
@@ -47,5 +47,5 @@ pub(crate) fn table(report: &Report, style: Style) -> String {
 pub(crate) fn with_trouble(report: &Report) -> impl Iterator<Item = &NodeReport> {
     let mut nodes: Vec<&NodeReport> = report.nodes.iter().filter(|node| node.has_trouble()).collect();
     nodes.sort_by_key(|node| std::cmp::Reverse(node.urgency()));
-    nodes.into_iter().take(MAX_TOLD)
+    nodes.into_iter().take(MAX_EXPLAINED)
 }

@@ -21,7 +21,8 @@ pub fn plan_text(plan: &NodePlan, style: Style) -> String {
         out: format!("{}{}\n\n", style.bold(&title), style.dim(&format!(" · plan {}", plan.id))),
         style,
     };
-    let (gap, total) = (planned_duration(plan.expect.api_gap), planned_duration(plan.expect.duration));
+    let gap = planned_duration(plan.expect.api_gap);
+    let total = planned_duration(plan.expect.duration);
     let downtime = match plan.expect.api_gap {
         belay_facts::Span::ZERO => "none expected for the API".to_owned(),
         _ => format!("API about {gap}"),
@@ -56,7 +57,7 @@ pub fn plan_text(plan: &NodePlan, style: Style) -> String {
         }
     }
     if !matches!(plan.goal, Goal::Backup | Goal::Reboot) {
-        sheet.detail("rolls back", &conditions_for_going_back(plan));
+        sheet.detail("rolls back", &rollback_conditions(plan));
     }
     let restarts = plan.restarts.iter().flat_map(restart_rows);
     for (label, text) in plan.add_ons.iter().flat_map(add_ons_rows).chain(restarts).chain(host_rows(plan)) {
@@ -148,8 +149,12 @@ pub fn caveats_text(plan: &Plan, style: Style) -> String {
     let nodes = || plan.nodes.iter();
     let unrestarted = nodes().flat_map(|node| &node.restarts).flat_map(|it| it.skipped.keys().cloned());
     let copies = nodes().flat_map(|node| &node.restarts).any(|it| it.copies);
+    let skipped_gates = |node: &NodePlan| {
+        let (_, skipped) = gates(node);
+        skipped
+    };
     let rows: [(&str, BTreeSet<String>); 7] = [
-        ("skipped", servers().flat_map(|node| gates(node).1).map(|gate| format!("health check {gate}")).collect()),
+        ("skipped", servers().flat_map(skipped_gates).map(|gate| format!("health check {gate}")).collect()),
         ("untested", nodes().flat_map(|node| node.unwatched.clone()).collect()),
         ("skipped", nodes().flat_map(|node| node.skipped_checks.clone()).collect()),
         (if copies { "no copy" } else { "no restart" }, unrestarted.collect()),
@@ -185,6 +190,7 @@ impl Sheet {
         self.out.push_str(&self.style.row(label, self.width, text));
     }
 
+    /// Writes a row that brief output omits.
     fn detail(&mut self, label: &str, text: &str) {
         if !self.style.brief {
             self.row(label, text);
@@ -192,6 +198,7 @@ impl Sheet {
     }
 }
 
+/// Whether a restore plan keeps the data. Only such a plan has a separate step that replaces the binary.
 fn is_binary_only(plan: &NodePlan) -> bool {
     plan.has_step(StepKind::Swap)
 }
@@ -240,7 +247,7 @@ fn rollback(plan: &NodePlan, style: Style) -> String {
 }
 
 /// Describes what triggers an automatic rollback, and until when one is possible.
-fn conditions_for_going_back(plan: &NodePlan) -> String {
+fn rollback_conditions(plan: &NodePlan) -> String {
     if plan.goal.is_on_clone() {
         return "always: after the last step, or as soon as a health check fails".to_owned();
     }

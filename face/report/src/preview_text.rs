@@ -171,7 +171,7 @@ fn holds(sheet: &mut Sheet, preview: &Preview) {
     for (label, why, matches_reason) in REASONS {
         let mut matching = all.iter().flat_map(|workload| &workload.holds).filter(|hold| matches_reason(hold));
         let with_details = matching.any(has_details);
-        let held: Vec<String> = (all.iter())
+        let affected: Vec<String> = (all.iter())
             .filter_map(|workload| {
                 let holds = workload.holds.iter().filter(|hold| matches_reason(hold));
                 let holds: Vec<String> = holds.map(ToString::to_string).collect();
@@ -183,17 +183,20 @@ fn holds(sheet: &mut Sheet, preview: &Preview) {
                 }
             })
             .collect();
-        if held.is_empty() {
+        if affected.is_empty() {
             continue;
         }
         if matches_reason(&Hold::NoOtherReplica) && preview.only_node == Some(true) {
-            let all =
-                if held.len() == 1 { held.concat() } else { format!("all {} that have a controller", held.len()) };
+            let all = if affected.len() == 1 {
+                affected.concat()
+            } else {
+                format!("all {} that have a controller", affected.len())
+            };
             sheet.row(label, &format!("{all}: {} is the only node", preview.node));
             continue;
         }
-        let between = if with_details { "; " } else { ", " };
-        sheet.row(label, &format!("{}. {}", first_names(held.into_iter(), between), capitalised(why)));
+        let separator = if with_details { "; " } else { ", " };
+        sheet.row(label, &format!("{}. {}", first_names(affected.into_iter(), separator), capitalised(why)));
     }
 }
 

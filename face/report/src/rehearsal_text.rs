@@ -13,7 +13,7 @@ const SHOWN: usize = 3;
 const LABEL_WIDTH: usize = 10;
 
 /// The report of a run on a clone, without its title and next steps.
-pub(crate) fn rehearsal_text(report: &Report, style: Style, place: Option<&str>) -> String {
+pub(crate) fn rehearsal_text(report: &Report, style: Style, html_path: Option<&str>) -> String {
     let width = style.width.saturating_sub(LABEL_WIDTH + 2);
     let mut rows = report.rehearsal.as_ref().map(|result| rows(result, SHOWN)).unwrap_or_default();
     for comparison in report.posture.iter().map(|node| &node.comparison) {
@@ -33,7 +33,7 @@ pub(crate) fn rehearsal_text(report: &Report, style: Style, place: Option<&str>)
             out.push_str(&format!("  {}{line}\n", style.dim(&label)));
         }
     }
-    out.extend(place.map(|place| style.row("report", LABEL_WIDTH, place)));
+    out.extend(html_path.map(|html_path| style.row("report", LABEL_WIDTH, html_path)));
     out
 }
 
@@ -112,21 +112,21 @@ pub(crate) fn last_drill(drill: Option<&LastDrill>) -> String {
 /// Mentions the last rehearsal, and with `drill` also the last drill.
 #[must_use]
 pub fn past_rehearsals_text(facts: &Facts, to: Option<&K3sVersion>, drill: bool, style: Style) -> String {
-    let counts = to.and_then(|to| facts.rehearsal_of(to));
-    let rehearsal = counts.or_else(|| facts.rehearsals.iter().rfind(|past| !past.drill)).map(|past| {
+    let applicable = to.and_then(|to| facts.rehearsal_of(to));
+    let rehearsal = applicable.or_else(|| facts.rehearsals.iter().rfind(|past| !past.drill)).map(|past| {
         let result = match past.outcome {
             RehearsalOutcome::Held => "passed",
             RehearsalOutcome::Failed => "failed",
             RehearsalOutcome::NotTried | RehearsalOutcome::Halted => "has no result",
         };
-        let other = match (to, counts) {
+        let caveat = match (to, applicable) {
             (Some(_), None) => {
                 ". It does not apply here: a rehearsal is valid for 7 days, for the same target, binary and configuration"
             }
             _ => "",
         };
         format!(
-            "last rehearsal: {}: {} → {} {result} (run {}){other}",
+            "last rehearsal: {}: {} → {} {result} (run {}){caveat}",
             date_and_time(past.at),
             past.from,
             past.to,

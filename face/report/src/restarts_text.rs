@@ -32,21 +32,22 @@ pub(crate) fn restarts_among_servers(plan: &Plan) -> Option<String> {
     let first = plan.api_servers().next()?;
     let restarts = first.restarts.as_ref().filter(|it| !it.workloads.is_empty())?;
     let last = &restarts.last_server;
-    let turns = || plan.order.iter().flat_map(|group| &group.nodes).filter_map(|name| plan.node(name));
+    let nodes_in_order = || plan.order.iter().flat_map(|group| &group.nodes).filter_map(|name| plan.node(name));
     let is_too_late = |server: &str| {
-        let mut until_then = turns().rev().skip_while(|node| node.node() != server);
+        let mut until_then = nodes_in_order().rev().skip_while(|node| node.node() != server);
         until_then.any(|node| node.way_back.point_of_no_return.is_some())
     };
-    let late = |server| if is_too_late(server) { ", which is past the point of no return" } else { "" };
+    let late_note = |server| if is_too_late(server) { ", which is past the point of no return" } else { "" };
     if first.node() == last {
-        return is_too_late(last).then(|| format!("The operators are tested in the soak of {last}{}.", late(last)));
+        return is_too_late(last)
+            .then(|| format!("The operators are tested in the soak of {last}{}.", late_note(last)));
     }
     let again = if restarts.copies { "Another copy is started" } else { "The operators themselves are restarted" };
     Some(format!(
         "A copy of each operator is started against the new API server in the soak of {}{}. {again} \
          in the soak of {last}{}.",
         first.node(),
-        late(first.node()),
-        late(last)
+        late_note(first.node()),
+        late_note(last)
     ))
 }

@@ -35,9 +35,14 @@ pub fn status_text(status: &Status, style: Style) -> String {
     if nodes.len() > shown {
         text += &format!("  and {}; --details lists all\n", count(nodes.len() - shown, "other node", "other nodes"));
     }
-    let proven = |last: &Option<Proven>, held: &str| match last {
+    let last_result = |last: &Option<Proven>, success_word: &str| match last {
         Some(last) => {
-            format!("{}, {} (run {})", date_and_time(last.at), if last.held { held } else { "failed" }, last.run)
+            format!(
+                "{}, {} (run {})",
+                date_and_time(last.at),
+                if last.held { success_word } else { "failed" },
+                last.run
+            )
         }
         None => "none yet".to_owned(),
     };
@@ -50,9 +55,9 @@ pub fn status_text(status: &Status, style: Style) -> String {
         status.left_open.iter().take(shown.max(MAX_NODES)).map(|open| row("warning", &style.cut(&open.says, 240))),
     );
     text.extend(status.worse.iter().take(shown.max(MAX_NODES)).map(|worse| row("degraded", &style.cut(worse, 240))));
-    text += &row("backup", &proven(&status.backup, "verified"));
+    text += &row("backup", &last_result(&status.backup, "verified"));
     text.extend(status.backup_trouble.iter().map(|trouble| row("", &style.cut(trouble, 400))));
-    text += &row("drill", &proven(&status.drill, "passed"));
+    text += &row("drill", &last_result(&status.drill, "passed"));
     text += &row(
         "policy",
         &style.cut(status.policy.as_ref().map_or("not enabled on this machine", |policy| &policy.says), 240),

@@ -24,10 +24,15 @@ impl Default for Style {
 /// The sign in front of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mark {
+    /// Passed or done.
     Yes,
+    /// Failed.
     No,
+    /// Rolled back.
     Back,
+    /// A warning, or an unknown result.
     Unsure,
+    /// Neutral information.
     Known,
     Plain,
 }

@@ -53,7 +53,7 @@ struct Block {
     label: &'static str,
     lines: Vec<String>,
     /// The block reports data loss, or the command that recovers from it. It is never shortened, even if the summary gets too long.
-    is_kept: bool,
+    is_protected: bool,
 }
 
 fn length(blocks: &[Block]) -> usize {
@@ -64,11 +64,11 @@ fn next_blocks(report: &Report, style: Style) -> Vec<Block> {
     let block = |(index, step): (usize, &String)| {
         // A command that is broken over two lines cannot be copied.
         let command = report.reapply_commands().chain([REJOIN_COMMAND]).find(|it| step.ends_with(it));
-        let is_kept = command.is_some();
+        let is_protected = command.is_some();
         let command = command.or_else(|| step.split_once(BEFORE_COMMAND).map(|(_, command)| command));
         let words = capitalised(step.trim_end_matches(command.unwrap_or("\n")));
         let lines: Vec<String> = wrapped(&words, style).into_iter().chain(command.map(|it| style.plain(it))).collect();
-        Block { label: if index == 0 { "Next" } else { "" }, lines, is_kept }
+        Block { label: if index == 0 { "Next" } else { "" }, lines, is_protected }
     };
     report.next.iter().enumerate().map(block).collect()
 }
@@ -91,15 +91,15 @@ pub(crate) fn next_text(report: &Report, style: Style) -> String {
     print(&next_blocks(report, style), style)
 }
 
-/// `place` is the path of the HTML report. With `is_limited`, the text has at most ten lines, and refers to `belay report`
+/// `html_path` is the path of the HTML report. With `is_limited`, the text has at most ten lines, and refers to `belay report`
 /// for what does not fit.
-pub(crate) fn summary_text(report: &Report, style: Style, place: Option<&str>, is_limited: bool) -> String {
-    let block = |label, text: &str| Block { label, lines: wrapped(text, style), is_kept: label == "Effects" };
+pub(crate) fn summary_text(report: &Report, style: Style, html_path: Option<&str>, is_limited: bool) -> String {
+    let block = |label, text: &str| Block { label, lines: wrapped(text, style), is_protected: label == "Effects" };
     let headline = style.paragraph(outcome_mark(report), &report.headline);
     let mut facts: Vec<Block> = summary_rows(report).iter().map(|(label, text)| block(label, text)).collect();
     let mut next = next_blocks(report, style);
     let room = if is_limited { MAX_LINES.saturating_sub(headline.lines().count()) } else { usize::MAX };
-    let noticed = noticed(report).filter(|_| is_limited).map(|text| block("Noticed", &text));
+    let noticed = if is_limited { noticed(report).map(|text| block("Noticed", &text)) } else { None };
     if length(&facts) + length(&next) + length(noticed.as_slice()) > room {
         // An unfinished run must keep its first three next steps. For any other run, the cause matters more.
         let essential = if matches!(report.state(), None | Some(EndState::NeedsHuman)) { 3 } else { 1 };
@@ -107,8 +107,11 @@ pub(crate) fn summary_text(report: &Report, style: Style, place: Option<&str>, i
         next.push(block("More", &format!("`belay report {}`", report.run)));
     } else {
         facts.extend(noticed);
-        let place = place.filter(|_| length(&facts) + length(&next) < room);
-        next.extend(place.map(|place| Block { label: "Report", lines: vec![style.plain(place)], is_kept: false }));
+        if let Some(path) = html_path
+            && length(&facts) + length(&next) < room
+        {
+            next.push(Block { label: "Report", lines: vec![style.plain(path)], is_protected: false });
+        }
     }
     let gap = if length(&facts) + length(&next) < room { "\n" } else { "" };
     format!("{headline}{gap}{}{}", print(&facts, style), print(&next, style))
@@ -119,14 +122,14 @@ pub(crate) fn summary_text(report: &Report, style: Style, place: Option<&str>, i
 fn shorten(facts: &mut [Block], next: &mut Vec<Block>, essential: usize, room: usize, style: Style) {
     let drop_steps = |facts: &[Block], next: &mut Vec<Block>, kept: usize| {
         while length(facts) + length(next) > room
-            && let Some(last) = next.iter().rposition(|it| !it.is_kept).filter(|last| *last >= kept)
+            && let Some(last) = next.iter().rposition(|it| !it.is_protected).filter(|last| *last >= kept)
         {
             next.remove(last);
         }
     };
     drop_steps(facts, next, essential);
     let mut excess = (length(facts) + length(next)).saturating_sub(room);
-    for block in facts.iter_mut().rev().filter(|it| !it.is_kept) {
+    for block in facts.iter_mut().rev().filter(|it| !it.is_protected) {
         let least = if block.label == "Cause" { 2 } else { 1 };
         let removed = block.lines.len().saturating_sub(least).min(excess);
         if removed > 0 {

@@ -15,29 +15,29 @@ use crate::sites_text::sites_text;
 use crate::summary_text::{next_text, summary_text};
 use crate::{Mark, Style, count, date_and_time, duration, nodes_text};
 
-/// `place` is the path of the HTML report, if one was written.
+/// `html_path` is the path of the HTML report, if one was written.
 #[must_use]
-pub fn text(report: &Report, style: Style, place: Option<&str>) -> String {
+pub fn text(report: &Report, style: Style, html_path: Option<&str>) -> String {
     if report.goal.is_on_clone() {
-        return outcome_text(report, style, place) + "\n" + &head(report, style);
+        return outcome_text(report, style, html_path) + "\n" + &head(report, style);
     }
-    format!("{}\n{}{}", summary_text(report, style, place, false), head(report, style), details(report, style))
+    format!("{}\n{}{}", summary_text(report, style, html_path, false), head(report, style), details(report, style))
 }
 
 /// Only the summary, for the end of a run.
 #[must_use]
-pub fn outcome_text(report: &Report, style: Style, place: Option<&str>) -> String {
+pub fn outcome_text(report: &Report, style: Style, html_path: Option<&str>) -> String {
     if report.goal.is_on_clone() {
-        return rehearsal_text(report, style, place) + &next_text(report, style);
+        return rehearsal_text(report, style, html_path) + &next_text(report, style);
     }
-    summary_text(report, style, place, true)
+    summary_text(report, style, html_path, true)
 }
 
 fn details(report: &Report, style: Style) -> String {
     let mut out = match report.single_server() {
-        Some(own) => finished_steps(own, false, style) + &trouble(own, true, style),
+        Some(node) => finished_steps(node, false, style) + &trouble(node, true, style),
         None => {
-            let troubles = nodes_text::with_trouble(report).map(|own| trouble(own, false, style));
+            let troubles = nodes_text::with_trouble(report).map(|node| trouble(node, false, style));
             std::iter::once(nodes_text::table(report, style)).chain(troubles).collect()
         }
     };
@@ -48,15 +48,13 @@ fn details(report: &Report, style: Style) -> String {
             style.paragraph(Mark::Known, &format!("The discarded datastore is kept in {}", lost.abandoned))
         }),
     );
-    out.extend(
-        report
-            .single_server()
-            .filter(|_| !style.brief)
-            .and_then(api_sentence)
-            .map(|says| style.paragraph(Mark::Known, &says)),
-    );
+    if !style.brief
+        && let Some(sentence) = report.single_server().and_then(api_sentence)
+    {
+        out.push_str(&style.paragraph(Mark::Known, &sentence));
+    }
     out.extend(both_starts(report).map(|says| style.paragraph(Mark::Known, &says)));
-    let port = report.single_server().and_then(|own| own.api.on_node.as_ref());
+    let port = report.single_server().and_then(|node| node.api.on_node.as_ref());
     out.extend(port.map(|port| style.paragraph(Mark::Known, &port.sentence())));
     let dns_mark = if report.dns.is_some_and(|dns| dns.failed > 0) { Mark::Unsure } else { Mark::Yes };
     out.extend(dns_sentence(report).map(|says| style.paragraph(dns_mark, &says)));
@@ -67,8 +65,8 @@ fn details(report: &Report, style: Style) -> String {
     );
     out.push_str(&posture_text(report, style));
     out.extend(in_effect(report).map(|balance| advisories_text(balance, style)));
-    out.extend(report.nodes.first().and_then(|own| own.changes.as_ref()).map(|changes| changes_text(changes, style)));
-    out.extend(report.nodes.iter().map(|own| shortages(own, style)));
+    out.extend(report.nodes.first().and_then(|node| node.changes.as_ref()).map(|changes| changes_text(changes, style)));
+    out.extend(report.nodes.iter().map(|node| shortages(node, style)));
     out + &follow_ups_text(&report.follow_ups, style)
 }
 
@@ -83,7 +81,9 @@ fn trouble(report: &NodeReport, is_summarised: bool, style: Style) -> String {
 
 /// Each part of the downtime, beside the plan's estimate.
 fn api_sentence(report: &NodeReport) -> Option<String> {
-    report.begun(StepKind::Stop).filter(|_| report.end.is_some())?;
+    if report.begun(StepKind::Stop).is_none() || report.end.is_none() {
+        return None;
+    }
     let expected = crate::planned_duration(report.expect.api_gap);
     Some(format!("API downtime {} (expected about {expected} per restart)", report.api.sentence()))
 }
@@ -123,8 +123,8 @@ fn finished_steps(report: &NodeReport, back: bool, style: Style) -> String {
     let done = report.steps.iter().filter(|step| step.back == back && step.state == StepOutcome::Done);
     // A brief report must fit on one screen, and this step takes negligible time.
     let done = done.filter(|step| !style.brief || step.kind != Some(StepKind::ArmGuard));
-    let (is_cleanup, steps) = (done.clone().all(|step| step.kind == Some(StepKind::Cleanup)), done.map(describe));
-    let steps = steps.collect::<Vec<_>>().join(" · ");
+    let is_cleanup = done.clone().all(|step| step.kind == Some(StepKind::Cleanup));
+    let steps = done.map(describe).collect::<Vec<_>>().join(" · ");
     match back {
         _ if is_cleanup => String::new(),
         false => style.paragraph(Mark::Yes, &steps),

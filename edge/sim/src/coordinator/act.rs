@@ -13,7 +13,7 @@ use crate::{Invariant, World, places};
 
 impl Coordinator {
     /// Applies the faults of this station that hit the coordinator itself.
-    pub(super) fn strike(&mut self, world: &mut World) -> Result<(), Left> {
+    pub(super) fn apply_own_faults(&mut self, world: &mut World) -> Result<(), Left> {
         if world.take(|fault| fault == crate::FaultKind::CtrlC).is_some() {
             self.interrupted = true;
         }
@@ -37,7 +37,7 @@ impl Coordinator {
         if !world.node.borrow().power {
             return Err(fault(FaultKind::Channel, "the connection broke"));
         }
-        let Ok(run) = helper::remember(world) else { return Ok(None) };
+        let Ok(run) = helper::read_node_run(world) else { return Ok(None) };
         Ok(Some(NodeHistory {
             turned: run.turned.is_some(),
             class: run.class,
@@ -92,7 +92,7 @@ impl Coordinator {
     /// Sends one request over the link, with the faults of the link.
     pub(super) fn ask(&mut self, world: &mut World, op: Op, probe: bool) -> Result<Reply, Fault> {
         let request = Request { generation: self.generation, channel: self.channel, probe, op };
-        let lost = || Err(fault(FaultKind::Channel, "the connection broke"));
+        let connection_lost = || Err(fault(FaultKind::Channel, "the connection broke"));
         let fate = world.link;
         if !matches!(fate, LinkFate::Down(_)) {
             world.link = LinkFate::Fine;
@@ -101,36 +101,36 @@ impl Coordinator {
         if self.disk.beat().is_err() {
             world.settle();
             if !world.dice.once_in(2) || !world.node.borrow().power {
-                return lost();
+                return connection_lost();
             }
             let _ = helper::serve(world, &request, true);
             world.settle();
-            return lost();
+            return connection_lost();
         }
         if !world.node.borrow().power {
-            return lost();
+            return connection_lost();
         }
         match fate {
             LinkFate::Fine => {}
             LinkFate::RequestLost => {
                 world.happened(crate::FaultKind::RequestLost);
-                return lost();
+                return connection_lost();
             }
             LinkFate::Down(_) => {
                 world.happened(crate::FaultKind::LinkDown);
-                return lost();
+                return connection_lost();
             }
             LinkFate::Late => {
                 world.happened(crate::FaultKind::Late);
                 let later = 1 + u32::try_from(world.dice.below(12)).unwrap_or(0);
                 world.late.push((request, later));
-                return lost();
+                return connection_lost();
             }
             LinkFate::AnswerLost => {
                 world.happened(crate::FaultKind::AnswerLost);
                 let _ = helper::serve(world, &request, false);
                 world.settle();
-                return lost();
+                return connection_lost();
             }
             LinkFate::Twice => {
                 world.happened(crate::FaultKind::Twice);
@@ -153,9 +153,9 @@ impl Coordinator {
             Event::Intent { step, .. } => Some(step.clone()),
             _ => None,
         });
-        let note = matches!(op, Op::Vouch | Op::Turn { .. } | Op::StandDown);
-        let open = step.is_some_and(|step| *self.state.step(&step) == belay_engine::StepState::Intended);
-        if !(note || self.unwritten || durable && open) {
+        let needs_no_intent = matches!(op, Op::Vouch | Op::Turn { .. } | Op::StandDown);
+        let has_open_intent = step.is_some_and(|step| *self.state.step(&step) == belay_engine::StepState::Intended);
+        if !(needs_no_intent || self.journal_failed || durable && has_open_intent) {
             world.violate(Invariant::IntentFirst, format!("{op:?} is asked for, the intent is not durable"));
         }
     }
@@ -183,8 +183,8 @@ impl Coordinator {
         self.disk.beat().map_err(|error| fault(FaultKind::Channel, error.to_string()))?;
         let longest = if step.kind == StepKind::Soak { 60_000 } else { 10_000 };
         for _ in 0..2 {
-            let long = world.dice.below(longest);
-            world.advance(long / 2);
+            let duration = world.dice.below(longest);
+            world.advance(duration / 2);
             // A coordinator that only waits renews its lease.
             helper::renew(world, self.generation)?;
         }
@@ -192,30 +192,30 @@ impl Coordinator {
             world.happened(crate::FaultKind::Fails);
             return Err(fault(FaultKind::Inconclusive, "no answer in time"));
         }
-        let no = |why: &str| Err(fault(FaultKind::GateNo, why));
+        let check_failed = |why: &str| Err(fault(FaultKind::GateNo, why));
         if !world.node.borrow().power {
             return Err(fault(FaultKind::Channel, "the connection broke"));
         }
-        let Some(life) = world.k3s else { return no("K3s is down") };
+        let Some(life) = world.k3s else { return check_failed("K3s is down") };
         let forward = self.state.turn().is_none() && step.kind != StepKind::Baseline;
-        let meant = if forward { Version::New } else { Version::Old };
-        if life.version != meant {
-            return no("another version runs");
+        let expected = if forward { Version::New } else { Version::Old };
+        if life.version != expected {
+            return check_failed("another version runs");
         }
         let started = self.started(step);
         if step.kind == StepKind::Gate
             && started.is_some_and(|(life_then, boot)| boot == world.boot && life_then != life.invocation)
         {
-            return no("it was restarted since");
+            return check_failed("it was restarted since");
         }
         if life.version == Version::New {
             match (world.release, step.kind) {
-                (Release::NeverWell, _) => return no("a gate says no"),
-                (Release::DiesLater, StepKind::Soak) => return no("it died in the soak"),
+                (Release::NeverWell, _) => return check_failed("a gate says no"),
+                (Release::DiesLater, StepKind::Soak) => return check_failed("it died in the soak"),
                 _ => {}
             }
-        } else if world.new_ran_on == Some(life.server) && !world.holds {
-            return no("the old version is not well on these data");
+        } else if world.new_ran_on == Some(life.server) && !world.old_works_on_new_data {
+            return check_failed("the old version is not well on these data");
         }
         if step.kind == StepKind::Gate && forward {
             self.ask(world, Op::Vouch, false)?;

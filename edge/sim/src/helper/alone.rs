@@ -1,4 +1,5 @@
-//! What the node does without a coordinator. A twin of `edge/helper/src/watchdog/`.
+//! What the node does without a coordinator: the boot unit finishes an interrupted restore or rollback, and the
+//! rollback watchdog (the *guard*) rolls back when its lease expires. A twin of `edge/helper/src/watchdog/`.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -8,7 +9,7 @@ use belay_facts::{Mutant, mutated};
 use belay_journal::{Disk as _, Durable};
 use belay_plan::RollbackMode;
 
-use super::{ALONE, Helper, fault, hold, on_disk, remember};
+use super::{Helper, WATCHDOG, fault, on_disk, read_node_run, write_fence};
 use crate::node_run::{NodeEvent, NodeRun, Op, Proof};
 use crate::world::Version;
 use crate::{Group, Invariant, SimDisk, World, places};
@@ -18,22 +19,24 @@ const TRIES: u32 = 3;
 
 /// The boot unit, which runs before K3s starts.
 pub fn recover(world: &mut World) {
-    world.arrive(ALONE);
-    alone(world, |world, disk, run| {
-        let marked = world.exists(places::MARKER);
-        if marked && run.turned.is_none() && !run.put_back_open() && run.restore_plan.is_none() {
+    world.arrive(WATCHDOG);
+    with_open_run(world, |world, disk, run| {
+        let has_marker = world.exists(places::MARKER);
+        if has_marker && run.turned.is_none() && !run.put_back_open() && run.restore_plan.is_none() {
             return Durable(disk).remove(Path::new(places::MARKER)).map_err(|error| on_disk(&error));
         }
-        let begun_here = run.put_back_open() || marked;
-        if !begun_here && run.stood_down || !(run.turned.is_some() || begun_here || run.restore_open()) {
+        let is_half_exchanged = run.put_back_open() || has_marker;
+        let is_unfinished = run.turned.is_some() || run.restore_open();
+        let must_act = is_half_exchanged || (is_unfinished && !run.watchdog_disarmed);
+        if !must_act {
             return Ok(());
         }
         let restores = run.restore_open();
-        let mut alone = Alone::take(world, disk, run, false)?;
+        let mut watchdog = Watchdog::take_over(world, disk, run, false)?;
         if restores {
-            alone.restore()?;
+            watchdog.restore()?;
         } else {
-            alone.go_back()?;
+            watchdog.roll_back()?;
         }
         if !disk.is_dead() {
             world.start_k3s();
@@ -44,43 +47,45 @@ pub fn recover(world: &mut World) {
 
 /// The guard, when its timer finds that the coordinator was silent for longer than the lease.
 pub fn guard(world: &mut World) {
-    world.arrive(ALONE);
-    alone(world, |world, disk, run| {
-        let stays = run.vouched && run.turned.is_none();
-        if run.armed.is_none() || run.stood_down || stays && !mutated(Mutant::GuardIgnoresVouch) {
+    world.arrive(WATCHDOG);
+    with_open_run(world, |world, disk, run| {
+        let is_verified = run.checks_passed && run.turned.is_none();
+        if run.armed.is_none() || run.watchdog_disarmed || is_verified && !mutated(Mutant::GuardIgnoresVouch) {
             return Ok(());
         }
         if run.stop_intended && run.guard_done {
             return Ok(());
         }
-        if stays {
+        if is_verified {
             world.violate(Invariant::GuardKeepsVouched, "the guard goes back although the gates had said yes");
         }
-        world.say(|| "the lease is over: the guard acts".to_owned());
-        let (attempt, lets_go) = (run.guard_tries + 1, !run.stop_intended);
-        let mut alone = Alone::take(world, disk, run, true)?;
+        world.log_trace(|| "the lease is over: the guard acts".to_owned());
+        let attempt = run.guard_tries + 1;
+        let never_stopped = !run.stop_intended;
+        let mut watchdog = Watchdog::take_over(world, disk, run, true)?;
         if attempt > TRIES {
-            return alone.stand_down();
+            return watchdog.disarm();
         }
-        alone.note(NodeEvent::Guarded { attempt })?;
-        let done = if lets_go { alone.let_go() } else { alone.guard_back() };
+        watchdog.record(NodeEvent::Guarded { attempt })?;
+        let done = if never_stopped { watchdog.release_node() } else { watchdog.roll_back_and_start() };
         match done {
-            Err(fault) if attempt == TRIES || fault.kind == FaultKind::Human => alone.stand_down(),
+            Err(fault) if attempt == TRIES || fault.kind == FaultKind::Human => watchdog.disarm(),
             done => done,
         }
     });
 }
 
-fn alone(world: &mut World, act: impl FnOnce(&mut World, &SimDisk, NodeRun) -> Result<(), Fault>) {
+/// Locks the node and calls `act`, if the node has an unfinished run.
+fn with_open_run(world: &mut World, act: impl FnOnce(&mut World, &SimDisk, NodeRun) -> Result<(), Fault>) {
     let disk = SimDisk::new(Rc::clone(&world.node), Group::Helper);
     let Ok(lock) = disk.lock(Path::new(places::NODE_LOCK)) else { return };
-    let run = remember(world);
+    let run = read_node_run(world);
     if run.is_err() {
         world.violate(Invariant::ChainHolds, "the node's journal does not open");
     }
     let Some(run) = run.ok().filter(NodeRun::is_open) else { return };
     if let Err(fault) = act(world, &disk, run) {
-        world.say(|| format!("alone: {}", fault.message));
+        world.log_trace(|| format!("alone: {}", fault.message));
         if mutated(Mutant::StartHalfRestored) {
             let _ = Durable(&disk).remove(Path::new(places::MARKER));
         }
@@ -89,21 +94,23 @@ fn alone(world: &mut World, act: impl FnOnce(&mut World, &SimDisk, NodeRun) -> R
     world.settle();
 }
 
-struct Alone<'w> {
+/// The boot unit or the watchdog, after it has taken over the run.
+struct Watchdog<'w> {
     world: &'w mut World,
     disk: SimDisk,
     run: NodeRun,
     generation: u64,
 }
 
-impl<'w> Alone<'w> {
-    fn take(world: &'w mut World, disk: &SimDisk, run: NodeRun, guard: bool) -> Result<Self, Fault> {
-        let held = disk.read(Path::new(places::FENCE)).map_err(|error| on_disk(&error))?;
-        let (held, _) = super::held(&String::from_utf8_lossy(&held))
+impl<'w> Watchdog<'w> {
+    /// Raises the fence to a new generation, so that the node refuses the old coordinator.
+    fn take_over(world: &'w mut World, disk: &SimDisk, run: NodeRun, guard: bool) -> Result<Self, Fault> {
+        let fence = disk.read(Path::new(places::FENCE)).map_err(|error| on_disk(&error))?;
+        let (fence_generation, _) = super::parse_fence(&String::from_utf8_lossy(&fence))
             .ok_or_else(|| fault(FaultKind::Failed, "the fence could not be read"))?;
-        let generation = held.max(run.generation) + 1;
+        let generation = fence_generation.max(run.generation) + 1;
         if !(guard && mutated(Mutant::GuardWithoutFence)) {
-            hold(disk, (generation, 0))?;
+            write_fence(disk, (generation, 0))?;
         }
         world.generation_floor = world.generation_floor.max(generation);
         Ok(Self { world, disk: disk.clone(), run, generation })
@@ -116,7 +123,7 @@ impl<'w> Alone<'w> {
             run: self.run.clone(),
             generation: self.generation,
             channel: 0,
-            alone: true,
+            is_watchdog: true,
             orphaned: true,
             world: self.world,
         };
@@ -125,10 +132,10 @@ impl<'w> Alone<'w> {
     }
 
     fn step(&mut self, op: Op) -> Result<Proof, Fault> {
-        self.helper()?.carry_out(op)
+        self.helper()?.execute(op)
     }
 
-    fn note(&mut self, event: NodeEvent) -> Result<(), Fault> {
+    fn record(&mut self, event: NodeEvent) -> Result<(), Fault> {
         let mut helper = self.helper()?;
         helper.append(event)?;
         self.run = helper.run.clone();
@@ -145,40 +152,43 @@ impl<'w> Alone<'w> {
         self.step(Op::Restore { seen }).map(|_| ())
     }
 
-    fn go_back(&mut self) -> Result<(), Fault> {
+    fn roll_back(&mut self) -> Result<(), Fault> {
         match self.exchange() {
             Err(fault) if fault.kind == FaultKind::Refused && self.world.shape.plan.verifies_data => {
-                self.turn_to_copy(fault)?;
+                self.fall_back_to_copy(fault)?;
                 self.exchange()
             }
             result => result,
         }
     }
 
-    fn turn_to_copy(&mut self, cause: Fault) -> Result<(), Fault> {
-        self.run = remember(self.world).map_err(|_| fault(FaultKind::Failed, "the node's journal is gone"))?;
-        if self.run.fell(true) || self.run.kept.is_none() {
+    /// Switches from a binary-only rollback to restoring the rollback copy. Returns `cause` as the error if that was
+    /// already tried, or if there is no copy.
+    fn fall_back_to_copy(&mut self, cause: Fault) -> Result<(), Fault> {
+        self.run = read_node_run(self.world).map_err(|_| fault(FaultKind::Failed, "the node's journal is gone"))?;
+        if self.run.falls_back_to_copy(true) || self.run.kept.is_none() {
             return Err(cause);
         }
-        self.note(NodeEvent::Turned { seen: 0, class: RollbackMode::Keep })
+        self.record(NodeEvent::Turned { seen: 0, class: RollbackMode::Keep })
     }
 
+    /// Restores the previous binary, and also the rollback copy if that is needed.
     fn exchange(&mut self) -> Result<(), Fault> {
         let seen = self.run.turned.unwrap_or(0);
-        let binary = self.world.is_binary();
+        let is_binary_only = self.world.is_binary_only();
         if self.run.swap_intended && self.run.put_back_plan.is_none() && self.run.restore_plan.is_none() {
             Durable(&self.disk).remove(Path::new(places::MARKER)).map_err(|error| on_disk(&error))?;
         }
-        let decided = match binary {
-            true => self.run.fell(binary),
+        let needs_copy = match is_binary_only {
+            true => self.run.falls_back_to_copy(is_binary_only),
             false if self.run.restore_plan.is_some() => true,
             false => self.helper()?.new_ran(),
         };
-        if self.run.put_back_open() || self.world.exists(places::MARKER) || !self.run.put_back && decided {
+        if self.run.put_back_open() || self.world.exists(places::MARKER) || !self.run.put_back && needs_copy {
             self.stop()?;
             self.step(Op::PutBack { seen })?;
         } else if !self.run.put_back {
-            if self.world.at_path(places::BINARY) != Some(Version::Old) {
+            if self.world.version_at(places::BINARY) != Some(Version::Old) {
                 self.stop()?;
             }
             self.step(Op::SwapBack)?;
@@ -186,36 +196,38 @@ impl<'w> Alone<'w> {
         Ok(())
     }
 
-    fn bring_up(&mut self) -> Result<(), Fault> {
+    fn ensure_started(&mut self) -> Result<(), Fault> {
         if self.world.k3s.is_none() {
             self.step(Op::Start)?;
         }
         Ok(())
     }
 
-    fn let_go(&mut self) -> Result<(), Fault> {
-        self.note(NodeEvent::GuardDone)?;
+    /// Ends a run that has not stopped K3s, so that there is nothing to roll back.
+    fn release_node(&mut self) -> Result<(), Fault> {
+        self.record(NodeEvent::GuardDone)?;
         self.step(Op::Cleanup { commit: false }).map(|_| ())
     }
 
-    fn guard_back(&mut self) -> Result<(), Fault> {
-        let binary = self.world.is_binary();
+    fn roll_back_and_start(&mut self) -> Result<(), Fault> {
+        let binary = self.world.is_binary_only();
         if self.run.turned.is_none() {
             let class = self.world.shape.plan.way_back.class;
-            self.note(NodeEvent::Turned { seen: 0, class })?;
+            self.record(NodeEvent::Turned { seen: 0, class })?;
         }
-        match self.go_back().and_then(|()| self.bring_up()) {
+        match self.roll_back().and_then(|()| self.ensure_started()) {
             Err(fault) if fault.kind != FaultKind::Human && binary => {
-                self.turn_to_copy(fault)?;
-                self.go_back().and_then(|()| self.bring_up())?;
+                self.fall_back_to_copy(fault)?;
+                self.roll_back().and_then(|()| self.ensure_started())?;
             }
             result => result?,
         }
-        self.note(NodeEvent::GuardDone)
+        self.record(NodeEvent::GuardDone)
     }
 
-    fn stand_down(&mut self) -> Result<(), Fault> {
-        self.note(NodeEvent::StoodDown)?;
+    /// Gives up: disarms the watchdog, and starts K3s unless the marker file forbids that.
+    fn disarm(&mut self) -> Result<(), Fault> {
+        self.record(NodeEvent::StoodDown)?;
         if !self.world.exists(places::MARKER) && !self.disk.is_dead() {
             self.world.start_k3s();
         }

@@ -1,4 +1,6 @@
-//! The ways back, line by line. A twin of `swap_back.rs`, `put_back.rs` and `restore.rs` in `edge/helper/src/steps/`.
+//! The steps that roll back or restore: `swap_back` restores the previous binary, and `put_back` exchanges the data
+//! directory too. The *marker* file keeps K3s from starting meanwhile, and the *slot* holds the binary that is not
+//! installed. A twin of `swap_back.rs`, `put_back.rs` and `restore.rs` in `edge/helper/src/steps/`.
 
 use std::path::Path;
 
@@ -10,8 +12,9 @@ use super::{Found, Helper, fault, on_disk};
 use crate::datastore::Schema;
 use crate::node_run::{Before, Exchange, Kept, Proof};
 use crate::places;
-use crate::world::{Hand, Version};
+use crate::world::{ManualStart, Version};
 
+/// How far the revision of restored data is raised above the highest known one.
 const MARGIN: u64 = 1000;
 
 impl Helper<'_> {
@@ -21,35 +24,40 @@ impl Helper<'_> {
             return true;
         }
         let Some(kept) = &self.run.kept else { return false };
-        if self.world.at_path(places::BINARY) != Some(Version::New) {
+        if self.world.version_at(places::BINARY) != Some(Version::New) {
             return false;
         }
         self.ran_since(kept)
     }
 
     fn ran_since(&self, kept: &Kept) -> bool {
-        let lived = self.world.shown != 0 && self.world.shown != kept.invocation;
-        lived || !self.marked(places::SERVER, kept)
+        let was_started = self.world.invocation_id != 0 && self.world.invocation_id != kept.invocation;
+        was_started || !self.matches_copy(places::SERVER, kept)
     }
 
     /// Whether K3s may have run since the stopped copy was made, even if its start failed.
-    fn has_lived(&self) -> bool {
+    fn may_have_run(&self) -> bool {
         let Some(kept) = &self.run.kept else { return true };
-        let shown = self.world.shown;
+        let shown = self.world.invocation_id;
         let same = shown == kept.invocation || shown == 0 && !self.run.new_started;
-        !same || !self.marked(places::SERVER, kept)
+        !same || !self.matches_copy(places::SERVER, kept)
     }
 
     pub(super) fn probe_swap_back(&self) -> Found {
-        if self.world.at_path(places::BINARY) != Some(Version::Old) {
+        if self.world.version_at(places::BINARY) != Some(Version::Old) {
             return Found::NotDone;
         }
-        let links = self.run.link_before.as_ref().is_none_or(|link| *link == self.link());
-        let ours = self.run.put_back_plan.is_none() && !self.world.is_binary();
-        let copies = ours && (self.world.exists(places::KEEP) || self.world.exists(places::PARTIAL));
-        let idle = self.run.put_back_plan.is_none() && self.run.restore_plan.is_none();
-        let marked = idle && self.world.exists(places::MARKER);
-        if copies || marked || !links { Found::Partial } else { Found::Done(Proof::SwappedBack) }
+        let is_link_restored = self.run.link_before.as_ref().is_none_or(|link| *link == self.link());
+        let must_remove_copies = self.run.put_back_plan.is_none() && !self.world.is_binary_only();
+        let has_leftover_copy =
+            must_remove_copies && (self.world.exists(places::KEEP) || self.world.exists(places::PARTIAL));
+        let has_no_exchange = self.run.put_back_plan.is_none() && self.run.restore_plan.is_none();
+        let has_leftover_marker = has_no_exchange && self.world.exists(places::MARKER);
+        if has_leftover_copy || has_leftover_marker || !is_link_restored {
+            Found::Partial
+        } else {
+            Found::Done(Proof::SwappedBack)
+        }
     }
 
     pub(super) fn before_swap_back(&self) -> Result<Before, Fault> {
@@ -57,16 +65,16 @@ impl Helper<'_> {
             return Err(fault(FaultKind::Refused, "this run is being put back"));
         }
         let new_ran = self.new_ran();
-        if !self.world.is_binary() && new_ran {
+        if !self.world.is_binary_only() && new_ran {
             return Err(fault(FaultKind::Stale, "the new version has run"));
         }
-        match self.world.at_path(places::BINARY) {
+        match self.world.version_at(places::BINARY) {
             Some(Version::New) if self.world.k3s.is_some() => Err(fault(FaultKind::Stale, "K3s runs")),
-            Some(Version::New) if self.world.at_path(places::SLOT) != Some(Version::Old) => {
+            Some(Version::New) if self.world.version_at(places::SLOT) != Some(Version::Old) => {
                 Err(fault(FaultKind::Human, "the old binary is not in the slot"))
             }
             Some(at) => {
-                let untouched = (at == Version::New).then(|| self.world.is_binary() && !self.has_lived());
+                let untouched = (at == Version::New).then(|| self.world.is_binary_only() && !self.may_have_run());
                 let is_damaged =
                     self.world.datastore(places::SERVER).is_some_and(|data| data.schema == Schema::Migrated);
                 if untouched == Some(false) && self.world.shape.plan.verifies_data && is_damaged {
@@ -80,8 +88,8 @@ impl Helper<'_> {
 
     fn exchange_back_under_marker(&mut self) -> Result<(), Fault> {
         self.set_marker()?;
-        let ran = match self.world.is_binary() {
-            true => !self.run.exposed && self.has_lived(),
+        let ran = match self.world.is_binary_only() {
+            true => !self.run.exposed && self.may_have_run(),
             false => self.new_ran(),
         };
         if self.world.k3s.is_some() || ran {
@@ -91,8 +99,9 @@ impl Helper<'_> {
     }
 
     pub(super) fn swap_back(&mut self) -> Result<Proof, Fault> {
-        let new = self.world.at_path(places::BINARY) == Some(Version::New);
-        let exchanged = if new { self.exchange_back_under_marker() } else { self.secure_parent(places::BINARY) };
+        let has_new_binary = self.world.version_at(places::BINARY) == Some(Version::New);
+        let exchanged =
+            if has_new_binary { self.exchange_back_under_marker() } else { self.sync_parent(places::BINARY) };
         if self.run.restore_plan.is_none() {
             self.drop_marker()?;
         }
@@ -100,7 +109,7 @@ impl Helper<'_> {
         if let Some(link) = self.run.link_before.clone() {
             self.set_link(&link)?;
         }
-        if !self.world.is_binary() {
+        if !self.world.is_binary_only() {
             for path in [places::PARTIAL, places::KEEP] {
                 if self.world.inode(path).is_some() && self.world.inode(path) == self.world.inode(places::SERVER) {
                     return Err(fault(FaultKind::Refused, "this is the live directory"));
@@ -113,42 +122,46 @@ impl Helper<'_> {
 
     pub(super) fn nothing_to_put_back(&self) -> bool {
         let run = &self.run;
-        let stayed_old = self.world.is_binary() && run.swapped_back && !run.exposed;
+        let stayed_old = self.world.is_binary_only() && run.swapped_back && !run.exposed;
         stayed_old || run.swapped_back && run.kept.is_none() || run.rebuilt.is_some() && run.restore_plan.is_none()
     }
 
-    pub(super) fn exchanged_whole(&self, plan: &Exchange) -> bool {
+    pub(super) fn is_exchange_complete(&self, plan: &Exchange) -> bool {
         self.world.inode(places::SERVER) == Some(plan.kept)
-            && self.world.at_path(places::BINARY) == Some(side(&plan.binary))
+            && self.world.version_at(places::BINARY) == Some(version_named(&plan.binary))
             && !self.world.exists(places::MARKER)
     }
 
     pub(super) fn probe_put_back(&self) -> Result<Found, Fault> {
         let Some(plan) = &self.run.put_back_plan else {
-            let old = self.world.at_path(places::BINARY) == Some(Version::Old);
+            let has_old_binary = self.world.version_at(places::BINARY) == Some(Version::Old);
             return Ok(match self.nothing_to_put_back() {
                 true if self.world.exists(places::MARKER) => Found::Partial,
-                true if old => Found::Done(Proof::PutBack),
+                true if has_old_binary => Found::Done(Proof::PutBack),
                 _ => Found::NotDone,
             });
         };
-        let links = self.link() == plan.binary || self.run.put_back;
-        Ok(if self.exchanged_whole(plan) && links { Found::Done(Proof::PutBack) } else { Found::Partial })
+        let is_link_restored = self.link() == plan.binary || self.run.put_back;
+        Ok(if self.is_exchange_complete(plan) && is_link_restored {
+            Found::Done(Proof::PutBack)
+        } else {
+            Found::Partial
+        })
     }
 
     /// Whether only the marker of a restore exists, whose intent was never journalled.
-    pub(super) fn only_marked(&self) -> bool {
+    pub(super) fn has_only_marker(&self) -> bool {
         self.run.put_back_plan.is_none()
             && self.nothing_to_put_back()
             && self.world.exists(places::MARKER)
-            && self.world.at_path(places::BINARY) == Some(Version::Old)
+            && self.world.version_at(places::BINARY) == Some(Version::Old)
     }
 
     pub(super) fn before_put_back(&mut self, seen: u64) -> Result<Before, Fault> {
         if self.world.k3s.is_some() {
             return Err(fault(FaultKind::Stale, "K3s runs"));
         }
-        if self.only_marked() {
+        if self.has_only_marker() {
             return Ok(Before::Nothing);
         }
         if let Some(plan) = self.run.put_back_plan.clone()
@@ -174,6 +187,7 @@ impl Helper<'_> {
         self.under_marker(|helper| helper.decide_restore(seen))
     }
 
+    /// Sets the marker file and calls `decide`. The marker stays only if that succeeds.
     fn under_marker(&mut self, decide: impl FnOnce(&Self) -> Result<Exchange, Fault>) -> Result<Before, Fault> {
         self.set_marker()?;
         let decided = if self.world.k3s.is_some() { Err(fault(FaultKind::Stale, "K3s runs")) } else { decide(self) };
@@ -183,25 +197,30 @@ impl Helper<'_> {
         decided.map(Before::Exchange)
     }
 
+    /// Verifies the rollback copy, and returns the exchange that restores it. Lists the objects that will be lost.
+    /// `seen` is the highest revision that clients have seen.
     fn decide(&self, seen: u64) -> Result<Exchange, Fault> {
         let kept = self.run.kept.clone().ok_or_else(|| fault(FaultKind::Refused, "there is no stopped copy"))?;
-        let back_already = self.run.restore_plan.is_some() || self.world.is_binary();
-        match self.world.at_path(places::BINARY) {
+        let may_be_old_already = self.run.restore_plan.is_some() || self.world.is_binary_only();
+        match self.world.version_at(places::BINARY) {
             Some(Version::New) => {}
-            Some(Version::Old) if back_already => {}
+            Some(Version::Old) if may_be_old_already => {}
             _ => return Err(fault(FaultKind::Refused, "the new version is not in place")),
         }
-        let human = || fault(FaultKind::Human, "the directories are not those of this run, or the copy was altered");
+        let mismatch = || fault(FaultKind::Human, "the directories are not those of this run, or the copy was altered");
         let restored = self.run.restore_plan.as_ref().map(|plan| plan.kept);
         let live = self.world.inode(places::SERVER).filter(|live| *live == kept.server || Some(*live) == restored);
-        let live = live.ok_or_else(human)?;
+        let live = live.ok_or_else(mismatch)?;
         if self.world.inode(places::KEEP) != Some(kept.copy) {
-            return Err(human());
+            return Err(mismatch());
         }
-        let raised = self.run.put_back_plan.as_ref().map(|plan| plan.revision);
-        let copy = self.world.datastore(places::KEEP).ok_or_else(human)?;
-        if !self.marked(places::KEEP, &kept) && Some(copy.revision) != raised && !mutated(Mutant::TrustStaleKeep) {
-            return Err(human());
+        let raised_revision = self.run.put_back_plan.as_ref().map(|plan| plan.revision);
+        let copy = self.world.datastore(places::KEEP).ok_or_else(mismatch)?;
+        if !self.matches_copy(places::KEEP, &kept)
+            && Some(copy.revision) != raised_revision
+            && !mutated(Mutant::TrustStaleKeep)
+        {
+            return Err(mismatch());
         }
         let abandoned = self.world.datastore(places::SERVER);
         let highest = abandoned.as_ref().map_or(0, |data| data.revision).max(copy.revision);
@@ -224,15 +243,15 @@ impl Helper<'_> {
         let (Some(kept), Some((inode, _, revision))) = (self.run.kept.clone(), self.run.rebuilt.clone()) else {
             return Err(fault(FaultKind::Refused, "there is no stopped copy, or nothing was rebuilt"));
         };
-        self.still_true(&kept).map_err(|why| fault(FaultKind::Stale, why))?;
-        let sides = (self.world.at_path(places::BINARY), self.world.at_path(places::SLOT));
+        self.verify_copy_is_current(&kept).map_err(|why| fault(FaultKind::Stale, why))?;
+        let sides = (self.world.version_at(places::BINARY), self.world.version_at(places::SLOT));
         if sides != (Some(Version::Old), Some(Version::New)) || self.world.inode(places::REBUILT) != Some(inode) {
             return Err(fault(FaultKind::Refused, "binary, slot or directory are not those that were staged"));
         }
         let read =
             |path| self.world.datastore(path).ok_or_else(|| fault(FaultKind::Failed, "a datastore does not open"));
-        let (then, now) = (read(places::REBUILT)?, read(places::KEEP)?);
-        let lost: Vec<u32> = now.objects.difference(&then.objects).copied().collect();
+        let (rebuilt, current) = (read(places::REBUILT)?, read(places::KEEP)?);
+        let lost: Vec<u32> = current.objects.difference(&rebuilt.objects).copied().collect();
         let list = Path::new(places::LEFT);
         Durable(&self.disk).replace(list, format!("{lost:?}").as_bytes(), 0o600).map_err(|error| on_disk(&error))?;
         Ok(Exchange {
@@ -258,7 +277,7 @@ impl Helper<'_> {
         Durable(&self.disk).remove(Path::new(places::MARKER)).map_err(|error| on_disk(&error))
     }
 
-    fn exchanged(&self, plan: &Exchange) -> Result<bool, Fault> {
+    fn are_dirs_exchanged(&self, plan: &Exchange) -> Result<bool, Fault> {
         let sides = (self.world.inode(places::SERVER), self.world.inode(&plan.keep));
         if sides == (Some(plan.kept), Some(plan.abandoned)) {
             return Ok(true);
@@ -271,8 +290,8 @@ impl Helper<'_> {
 
     /// Somebody may start K3s by hand between any two lines.
     fn after_line(&mut self, line: u32) {
-        if self.world.hand == Some(Hand::Between(line)) {
-            self.hand_start();
+        if self.world.manual_start == Some(ManualStart::Between(line)) {
+            self.start_k3s_manually();
         }
     }
 
@@ -280,7 +299,7 @@ impl Helper<'_> {
     pub(super) fn put_back(&mut self, plan: &Exchange) -> Result<(), Fault> {
         self.set_marker()?;
         self.after_line(0);
-        if !self.exchanged(plan)? && !mutated(Mutant::ForgetRevision) {
+        if !self.are_dirs_exchanged(plan)? && !mutated(Mutant::ForgetRevision) {
             let log = Path::new(&plan.keep).join("wal");
             let raised = (|| {
                 let mut file = self.disk.append_to(&log)?;
@@ -290,7 +309,7 @@ impl Helper<'_> {
             raised.map_err(|error| on_disk(&error))?;
         }
         self.after_line(1);
-        if !self.exchanged(plan)? || mutated(Mutant::ExchangeBlindly) {
+        if !self.are_dirs_exchanged(plan)? || mutated(Mutant::ExchangeBlindly) {
             let (keep, server) = (Path::new(&plan.keep), Path::new(places::SERVER));
             Durable(&self.disk).exchange(keep, server).map_err(|error| on_disk(&error))?;
         }
@@ -298,8 +317,8 @@ impl Helper<'_> {
             self.drop_marker()?;
         }
         self.after_line(2);
-        if self.world.at_path(places::BINARY) != Some(side(&plan.binary)) {
-            if self.world.at_path(places::SLOT) != Some(side(&plan.binary)) {
+        if self.world.version_at(places::BINARY) != Some(version_named(&plan.binary)) {
+            if self.world.version_at(places::SLOT) != Some(version_named(&plan.binary)) {
                 return Err(fault(FaultKind::Human, "the binary is not in the slot"));
             }
             self.exchange_binary()?;
@@ -313,6 +332,6 @@ impl Helper<'_> {
     }
 }
 
-fn side(name: &str) -> Version {
+fn version_named(name: &str) -> Version {
     if name == "new" { Version::New } else { Version::Old }
 }

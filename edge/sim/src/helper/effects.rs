@@ -1,4 +1,6 @@
 //! The effects of the steps on the simulated node, made with the real durable functions.
+//!
+//! The files that they change are described in `places.rs`.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,7 +9,7 @@ use belay_engine::{Fault, FaultKind};
 use belay_facts::{Mutant, mutated};
 use belay_journal::{Disk as _, DiskFile as _, Durable};
 
-use super::{Helper, fault, hold, on_disk};
+use super::{Helper, fault, on_disk, write_fence};
 use crate::datastore::Datastore;
 use crate::node_run::{Kept, Op, Proof};
 use crate::world::Version;
@@ -16,7 +18,7 @@ use crate::{Invariant, places};
 impl Helper<'_> {
     pub(super) fn act(&mut self, op: Op) -> Result<Proof, Fault> {
         // The work itself takes some time.
-        let longest = if self.world.dice.once_in(4) { self.world.longest } else { 20_000 };
+        let longest = if self.world.dice.once_in(4) { self.world.longest_step } else { 20_000 };
         let takes = self.world.dice.below(longest);
         self.world.advance_quietly(takes);
         match op {
@@ -45,7 +47,7 @@ impl Helper<'_> {
             }
             Op::Stop => self.stop(),
             Op::SaveRollbackCopy => {
-                let kept = self.keep();
+                let kept = self.save_rollback_copy();
                 if kept.is_err() {
                     for path in [places::PARTIAL, places::KEEP] {
                         let _ = self.remove_tree(path);
@@ -62,14 +64,14 @@ impl Helper<'_> {
             }
             Op::Start => self.start(),
             Op::SwapBack => self.swap_back(),
-            Op::PutBack { .. } if self.only_marked() => self.drop_marker().map(|()| Proof::PutBack),
+            Op::PutBack { .. } if self.has_only_marker() => self.drop_marker().map(|()| Proof::PutBack),
             Op::PutBack { .. } => {
                 let plan = self.run.put_back_plan.clone();
                 let plan = plan.ok_or_else(|| fault(FaultKind::Failed, "nothing was decided"))?;
                 self.put_back(&plan)?;
                 Ok(Proof::PutBack)
             }
-            Op::Cleanup { commit } => self.release(commit),
+            Op::Cleanup { commit } => self.clean_up(commit),
             Op::Vouch | Op::Turn { .. } | Op::StandDown => Err(fault(FaultKind::Failed, "this is a note")),
         }
     }
@@ -84,7 +86,7 @@ impl Helper<'_> {
     }
 
     fn fence(&mut self) -> Result<Proof, Fault> {
-        hold(&self.disk, (self.generation, self.channel))?;
+        write_fence(&self.disk, (self.generation, self.channel))?;
         self.install_interlock()?;
         if self.run.turned.is_none() {
             let _ = self.write_new(places::SECOND_RESERVE, b"");
@@ -107,7 +109,7 @@ impl Helper<'_> {
     }
 
     /// Creates a directory with a datastore. It gets its name only when it is complete.
-    fn complete(&self, partial: &str, path: &str, files: &[(&str, Vec<u8>)]) -> Result<(), Fault> {
+    fn create_dir_atomically(&self, partial: &str, path: &str, files: &[(&str, Vec<u8>)]) -> Result<(), Fault> {
         let made = (|| {
             if partial != places::PARTIAL || !self.run.pre_copied || self.run.keep_attempts > 1 {
                 self.remove_tree(partial)?;
@@ -164,7 +166,7 @@ impl Helper<'_> {
         let data = data.ok_or_else(|| fault(FaultKind::Failed, "the datastore could not be read"))?;
         let dir = Path::new("/state/backups");
         Durable(&self.disk).create_dir(dir, 0o700).map_err(|error| on_disk(&error))?;
-        self.complete(places::BACKUP_PARTIAL, places::BACKUP, &[("db", data.snapshot())])?;
+        self.create_dir_atomically(places::BACKUP_PARTIAL, places::BACKUP, &[("db", data.snapshot())])?;
         Ok(Proof::BackedUp)
     }
 
@@ -172,20 +174,20 @@ impl Helper<'_> {
         let data = self.snapshot(places::EARLIER);
         let data = data.ok_or_else(|| fault(FaultKind::Failed, "the earlier state could not be read"))?;
         let files = [("db", data.snapshot()), ("wal", Vec::new())];
-        self.complete(places::REBUILT_PARTIAL, places::REBUILT, &files)?;
+        self.create_dir_atomically(places::REBUILT_PARTIAL, places::REBUILT, &files)?;
         let inode = self.world.inode(places::REBUILT).unwrap_or_default();
         Ok(Proof::Rebuilt { inode, objects: data.objects.into_iter().collect(), revision: data.revision })
     }
 
     fn stop(&mut self) -> Result<Proof, Fault> {
-        let (ended, boot) = (self.world.shown, self.world.boot);
+        let (ended, boot) = (self.world.invocation_id, self.world.boot);
         let forward = self.run.turned.is_none();
         if forward && self.orphaned {
             return Err(fault(FaultKind::Failed, "the coordinator went away before the unit was stopped"));
         }
         self.beat()?;
         self.world.stops += 1;
-        self.world.say(|| "K3s is stopped".to_owned());
+        self.world.log_trace(|| "K3s is stopped".to_owned());
         self.world.k3s = None;
         self.beat()?;
         Ok(Proof::Stopped { invocation: ended, boot })
@@ -205,18 +207,18 @@ impl Helper<'_> {
         self.beat()
     }
 
-    fn keep(&mut self) -> Result<Proof, Fault> {
-        let broken = || fault(FaultKind::Failed, "the datastore could not be read");
+    fn save_rollback_copy(&mut self) -> Result<Proof, Fault> {
+        let unreadable = || fault(FaultKind::Failed, "the datastore could not be read");
         let read = |name: &str| self.disk.read(&Path::new(places::SERVER).join(name));
         let (mut db, log) = (read("db").map_err(|e| on_disk(&e))?, read("wal").map_err(|e| on_disk(&e))?);
         let mut log = if mutated(Mutant::LeaveStaleWal) { Vec::new() } else { log };
         if mutated(Mutant::BackupWithoutKeep) {
-            (db, log) = (self.snapshot(places::BACKUP).ok_or_else(broken)?.snapshot(), Vec::new());
+            (db, log) = (self.snapshot(places::BACKUP).ok_or_else(unreadable)?.snapshot(), Vec::new());
         }
-        self.complete(places::PARTIAL, places::KEEP, &[("db", db), ("wal", log)])?;
+        self.create_dir_atomically(places::PARTIAL, places::KEEP, &[("db", db), ("wal", log)])?;
         // This deliberate bug takes the backup for the live data.
-        let of = if mutated(Mutant::BackupWithoutKeep) { places::SERVER } else { places::KEEP };
-        let data = self.world.datastore(of).ok_or_else(broken)?;
+        let source_dir = if mutated(Mutant::BackupWithoutKeep) { places::SERVER } else { places::KEEP };
+        let data = self.world.datastore(source_dir).ok_or_else(unreadable)?;
         let (Some(server), Some(copy)) = (self.world.inode(places::SERVER), self.world.inode(places::KEEP)) else {
             return Err(fault(FaultKind::Failed, "the copy vanished"));
         };
@@ -230,7 +232,7 @@ impl Helper<'_> {
             objects: data.objects.len(),
             schema: data.schema,
         };
-        if self.world.k3s.is_some() || !self.marked(places::SERVER, &kept) && !mutated(Mutant::LeaveStaleWal) {
+        if self.world.k3s.is_some() || !self.matches_copy(places::SERVER, &kept) && !mutated(Mutant::LeaveStaleWal) {
             return Err(fault(FaultKind::Stale, "the datastore was written while it was copied"));
         }
         Ok(Proof::Kept(kept))
@@ -252,12 +254,12 @@ impl Helper<'_> {
     fn exchange_under_marker(&mut self) -> Result<(), Fault> {
         let kept = self.run.kept.clone().ok_or_else(|| fault(FaultKind::Refused, "there is no stopped copy"))?;
         self.set_marker()?;
-        self.still_true(&kept).map_err(|why| fault(FaultKind::Stale, why))?;
+        self.verify_copy_is_current(&kept).map_err(|why| fault(FaultKind::Stale, why))?;
         self.exchange_binary()
     }
 
     fn swap(&mut self) -> Result<Proof, Fault> {
-        if self.world.at_path(places::BINARY) == Some(Version::Old) {
+        if self.world.version_at(places::BINARY) == Some(Version::Old) {
             if self.run.kept.is_none() {
                 self.world.violate(Invariant::WayBackStays, "a swap without a stopped copy");
             }
@@ -265,7 +267,7 @@ impl Helper<'_> {
             self.drop_marker()?;
             exchanged?;
         } else {
-            self.secure_parent(places::BINARY)?;
+            self.sync_parent(places::BINARY)?;
             self.drop_marker()?;
         }
         self.set_link("new")?;
@@ -282,16 +284,16 @@ impl Helper<'_> {
         if mutated(Mutant::DropKeepEarly) && self.run.expects_new() {
             let _ = self.remove_tree(places::KEEP);
         }
-        Ok(Proof::Started { invocation: self.world.shown })
+        Ok(Proof::Started { invocation: self.world.invocation_id })
     }
 
-    fn release(&mut self, commit: bool) -> Result<Proof, Fault> {
-        let path = self.world.at_path(places::BINARY);
+    fn clean_up(&mut self, commit: bool) -> Result<Proof, Fault> {
+        let installed_version = self.world.version_at(places::BINARY);
         let committed = match self.run.rebuilt {
             Some(_) => self.run.restored && !self.run.put_back,
-            None => path == Some(Version::New),
+            None => installed_version == Some(Version::New),
         };
-        if !commit && (!committed || self.run.vouched) {
+        if !commit && (!committed || self.run.checks_passed) {
             Durable(&self.disk).remove(Path::new(places::SLOT)).map_err(|error| on_disk(&error))?;
             if self.run.put_back_plan.is_none() && self.world.inode(places::KEEP) != self.world.inode(places::SERVER) {
                 self.remove_tree(places::KEEP).map_err(|error| on_disk(&error))?;
@@ -300,12 +302,16 @@ impl Helper<'_> {
         for path in [places::REBUILT, places::REBUILT_PARTIAL, places::PARTIAL] {
             self.remove_tree(path).map_err(|error| on_disk(&error))?;
         }
-        let guard = (!(commit && mutated(Mutant::CommitLeavesGuard))).then_some(places::GUARD);
-        let units = guard.into_iter().chain([places::BOOT_UNIT, places::INTERLOCK]);
-        for path in [places::SECOND_RESERVE].into_iter().chain(units) {
+        let removes_guard = !(commit && mutated(Mutant::CommitLeavesGuard));
+        let mut files = vec![places::SECOND_RESERVE];
+        if removes_guard {
+            files.push(places::GUARD);
+        }
+        files.extend([places::BOOT_UNIT, places::INTERLOCK]);
+        for path in files {
             Durable(&self.disk).remove(Path::new(path)).map_err(|error| on_disk(&error))?;
         }
-        if guard.is_some() {
+        if removes_guard {
             self.world.lease = None;
         }
         self.end(committed)?;

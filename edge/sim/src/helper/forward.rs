@@ -1,4 +1,6 @@
 //! Probes and preconditions of the steps. Twins of the files in `edge/helper/src/steps/`.
+//!
+//! A *probe* finds out whether the effect of a step exists. The files that it reads are described in `places.rs`.
 
 use std::path::Path;
 
@@ -10,13 +12,13 @@ use crate::node_run::{Before, Kept, NodeEvent, Op, Proof};
 use crate::places;
 use crate::world::Version;
 
-fn path_is_not_old(world: &crate::World) -> bool {
-    world.at_path(places::BINARY) != Some(Version::Old)
+fn lacks_old_binary(world: &crate::World) -> bool {
+    world.version_at(places::BINARY) != Some(Version::Old)
 }
 
 impl Helper<'_> {
     pub(super) fn probe(&mut self, op: Op) -> Result<Found, Fault> {
-        let path = self.world.at_path(places::BINARY);
+        let installed_version = self.world.version_at(places::BINARY);
         Ok(match op {
             Op::Fence => match (self.run.fenced, self.interlocked()) {
                 (Some(generation), true) if generation == self.generation => Found::Done(Proof::Fenced { generation }),
@@ -25,7 +27,7 @@ impl Helper<'_> {
             },
             // After the swap the slot contains the other binary.
             Op::Stage if self.run.staged && self.run.swap_intended => Found::Done(Proof::Staged),
-            Op::Stage if self.run.staged && self.world.at_path(places::SLOT) == Some(Version::New) => {
+            Op::Stage if self.run.staged && self.world.version_at(places::SLOT) == Some(Version::New) => {
                 Found::Done(Proof::Staged)
             }
             Op::Backup if self.run.backed_up && self.world.exists(places::BACKUP) => Found::Done(Proof::BackedUp),
@@ -45,9 +47,10 @@ impl Helper<'_> {
             },
             Op::Stop if self.world.k3s.is_some() => Found::NotDone,
             Op::Stop => {
-                let (boot, shown) = (self.world.boot, self.world.shown);
-                let same = self.run.stopped.filter(|(ended, then)| *then == boot && self.same_life(*ended));
-                let (invocation, boot) = same.unwrap_or((shown, boot));
+                let (boot, shown) = (self.world.boot, self.world.invocation_id);
+                let recorded_stop =
+                    self.run.stopped.filter(|(ended, stop_boot)| *stop_boot == boot && self.is_last_invocation(*ended));
+                let (invocation, boot) = recorded_stop.unwrap_or((shown, boot));
                 Found::Done(Proof::Stopped { invocation, boot })
             }
             Op::SaveRollbackCopy => match self.run.kept.clone() {
@@ -56,10 +59,10 @@ impl Helper<'_> {
                 Some(kept) if self.exchanged_already() && self.world.inode(places::KEEP) == Some(kept.copy) => {
                     Found::Done(Proof::Kept(kept))
                 }
-                Some(kept) if self.still_true(&kept).is_ok() => Found::Done(Proof::Kept(kept)),
+                Some(kept) if self.verify_copy_is_current(&kept).is_ok() => Found::Done(Proof::Kept(kept)),
                 Some(_) => Found::Partial,
             },
-            Op::Swap => match (path, self.world.at_path(places::SLOT)) {
+            Op::Swap => match (installed_version, self.world.version_at(places::SLOT)) {
                 (Some(Version::Old), _) => Found::NotDone,
                 (Some(Version::New), Some(Version::Old))
                     if self.link() == "new"
@@ -71,7 +74,7 @@ impl Helper<'_> {
             },
             Op::Restore { .. } => match self.run.restore_plan.clone() {
                 None => Found::NotDone,
-                Some(plan) if self.exchanged_whole(&plan) => Found::Done(Proof::Restored),
+                Some(plan) if self.is_exchange_complete(&plan) => Found::Done(Proof::Restored),
                 Some(_) => Found::Partial,
             },
             Op::Start => self.probe_start(),
@@ -84,16 +87,16 @@ impl Helper<'_> {
 
     /// Like the helper's `keep`: an intent alone does not prove that anything was exchanged.
     fn exchanged_already(&self) -> bool {
-        let old = self.world.at_path(places::BINARY) == Some(Version::Old);
+        let old = self.world.version_at(places::BINARY) == Some(Version::Old);
         self.run.swap_intended && (self.run.restore_plan.is_some() || !old)
     }
 
     fn probe_start(&self) -> Found {
         let Some(life) = self.world.k3s else { return Found::NotDone };
-        let meant = if self.run.expects_new() { Version::New } else { Version::Old };
+        let expected = if self.run.expects_new() { Version::New } else { Version::Old };
         match self.run.start_after {
             Some(before) if before == life.invocation => Found::NotDone,
-            _ if life.version != meant => Found::NotDone,
+            _ if life.version != expected => Found::NotDone,
             // Which version runs is told by what was staged; without either, an intent has to say that this start is ours.
             None if !self.run.staged => Found::NotDone,
             _ => Found::Done(Proof::Started { invocation: life.invocation }),
@@ -122,6 +125,7 @@ impl Helper<'_> {
         }
     }
 
+    /// Checks the preconditions of a step. Returns what its intent record must store about the state before it.
     pub(super) fn before(&mut self, op: Op) -> Result<Before, Fault> {
         let refused = |why: &str| Err(fault(FaultKind::Refused, why));
         let stale = |why: &str| Err(fault(FaultKind::Stale, why));
@@ -130,26 +134,26 @@ impl Helper<'_> {
             Op::PreCopy | Op::ArmGuard { .. } if self.run.fenced.is_none() => {
                 refused("this run has not fenced the node")
             }
-            Op::Stage if path_is_not_old(self.world) => refused("the plan was made for another binary"),
+            Op::Stage if lacks_old_binary(self.world) => refused("the plan was made for another binary"),
             Op::Stop => {
                 if forward && (!self.run.staged || !self.run.proven) {
                     return refused("nothing is staged, or there is no receipt");
                 }
                 if forward {
-                    let sides = (self.world.at_path(places::BINARY), self.world.at_path(places::SLOT));
+                    let binary_and_slot = (self.world.version_at(places::BINARY), self.world.version_at(places::SLOT));
                     let (old, new) = (Some(Version::Old), Some(Version::New));
-                    if sides != (old, new) && sides != (new, old) {
+                    if binary_and_slot != (old, new) && binary_and_slot != (new, old) {
                         return refused("the binary or its slot is not what was staged");
                     }
                 }
-                Ok(Before::Invocation(self.world.shown))
+                Ok(Before::Invocation(self.world.invocation_id))
             }
             Op::SaveRollbackCopy => {
-                if self.exchanged_already() || self.world.at_path(places::BINARY) == Some(Version::New) {
+                if self.exchanged_already() || self.world.version_at(places::BINARY) == Some(Version::New) {
                     return refused("the new version is in place");
                 }
                 let Some((ended, boot)) = self.run.stopped else { return refused("K3s was not stopped by this run") };
-                if self.world.k3s.is_some() || boot != self.world.boot || !self.same_life(ended) {
+                if self.world.k3s.is_some() || boot != self.world.boot || !self.is_last_invocation(ended) {
                     return stale("K3s ran again after it was stopped");
                 }
                 Ok(Before::Invocation(ended))
@@ -160,15 +164,16 @@ impl Helper<'_> {
                 if self.world.exists(places::MARKER) {
                     return refused("a put-back is open on this node");
                 }
-                let meant = if self.run.expects_new() { Version::New } else { Version::Old };
-                if self.world.at_path(places::BINARY) != Some(meant) {
+                let expected = if self.run.expects_new() { Version::New } else { Version::Old };
+                if self.world.version_at(places::BINARY) != Some(expected) {
                     return refused("another version should be started");
                 }
-                if self.world.k3s.is_some_and(|life| life.version != meant) {
+                if self.world.k3s.is_some_and(|life| life.version != expected) {
                     return refused("the other version runs and was not stopped");
                 }
-                let again = self.run.stopped.is_none() && self.run.started.is_none();
-                Ok(Before::Invocation(self.run.start_after.filter(|_| again).unwrap_or(self.world.shown)))
+                let is_retry = self.run.stopped.is_none() && self.run.started.is_none();
+                let earlier_invocation = if is_retry { self.run.start_after } else { None };
+                Ok(Before::Invocation(earlier_invocation.unwrap_or(self.world.invocation_id)))
             }
             Op::SwapBack => self.before_swap_back(),
             Op::PutBack { seen } => self.before_put_back(seen),
@@ -191,22 +196,22 @@ impl Helper<'_> {
         if self.run.turned.is_some() {
             return refused("this run goes back");
         }
-        let sides = (self.world.at_path(places::BINARY), self.world.at_path(places::SLOT));
-        if sides == (Some(Version::New), Some(Version::Old)) {
+        let binary_and_slot = (self.world.version_at(places::BINARY), self.world.version_at(places::SLOT));
+        if binary_and_slot == (Some(Version::New), Some(Version::Old)) {
             return Ok(before);
         }
         let Some(kept) = self.run.kept.clone() else { return refused("there is no stopped copy that would lead back") };
-        if let Err(why) = self.still_true(&kept) {
+        if let Err(why) = self.verify_copy_is_current(&kept) {
             return Err(fault(FaultKind::Stale, why));
         }
-        if sides != (Some(Version::Old), Some(Version::New)) {
+        if binary_and_slot != (Some(Version::Old), Some(Version::New)) {
             return refused("binary and slot are not those that the plan names");
         }
         Ok(before)
     }
 
-    /// Whether everything that the copy depends on is unchanged.
-    pub(super) fn still_true(&self, kept: &Kept) -> Result<(), &'static str> {
+    /// Verifies that the rollback copy still equals the live data. The error says what has changed.
+    pub(super) fn verify_copy_is_current(&self, kept: &Kept) -> Result<(), &'static str> {
         if mutated(Mutant::TrustStaleKeep) {
             return Ok(());
         }
@@ -216,24 +221,25 @@ impl Helper<'_> {
         if self.world.boot != kept.boot {
             return Err("the machine was booted since");
         }
-        if self.world.k3s.is_some() || !self.same_life(kept.invocation) {
+        if self.world.k3s.is_some() || !self.is_last_invocation(kept.invocation) {
             return Err("K3s ran in between");
         }
-        match self.marked(places::SERVER, kept) {
+        match self.matches_copy(places::SERVER, kept) {
             true => Ok(()),
             false => Err("the datastore was written in between"),
         }
     }
 
-    pub(super) fn marked(&self, server: &str, kept: &Kept) -> bool {
+    /// Whether the datastore in `server` has the revision, object count and schema recorded for the rollback copy.
+    pub(super) fn matches_copy(&self, server: &str, kept: &Kept) -> bool {
         let data = self.world.datastore(server);
         let mark = (kept.revision, kept.objects, kept.schema);
         data.is_some_and(|data| (data.revision, data.objects.len(), data.schema) == mark)
     }
 
-    /// systemd forgets the id of a unit that has not run since the boot.
-    pub(super) fn same_life(&self, ended: u64) -> bool {
-        self.world.shown == 0 || self.world.shown == ended
+    /// Whether K3s has not been started since the invocation `ended`. The ID is 0 if it has not run since the boot.
+    pub(super) fn is_last_invocation(&self, ended: u64) -> bool {
+        self.world.invocation_id == 0 || self.world.invocation_id == ended
     }
 
     pub(super) fn interlocked(&self) -> bool {

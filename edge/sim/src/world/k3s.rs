@@ -15,12 +15,12 @@ impl World {
         if self.k3s.is_some() {
             return true;
         }
-        let marked = self.exists(places::MARKER);
-        if marked && self.exists(places::INTERLOCK) {
-            self.say(|| "K3s is kept down by the marker".to_owned());
+        let has_marker = self.exists(places::MARKER);
+        if has_marker && self.exists(places::INTERLOCK) {
+            self.log_trace(|| "K3s is kept down by the marker".to_owned());
             return false;
         }
-        let Some(version) = self.at_path(places::BINARY) else {
+        let Some(version) = self.version_at(places::BINARY) else {
             self.violate(Invariant::AtomicSwap, "the binary's path names no whole version");
             return false;
         };
@@ -28,20 +28,20 @@ impl World {
             self.violate(Invariant::NoHalfRestored, "K3s started without a datastore: an empty cluster");
             return false;
         };
-        self.lives += 1;
-        self.shown = self.lives;
-        if marked {
+        self.invocations += 1;
+        self.invocation_id = self.invocations;
+        if has_marker {
             self.violate(Invariant::NoHalfRestored, "K3s started while the marker was set");
         }
         let restores = self.shape.restores_data();
-        let fits = match (version, data.schema) {
+        let data_fits_version = match (version, data.schema) {
             (Version::Old, Schema::Before) => true,
             (Version::New, Schema::Earlier) => restores,
-            (Version::New, Schema::Before) => !restores && (self.is_binary() || server == self.original),
+            (Version::New, Schema::Before) => !restores && (self.is_binary_only() || server == self.original),
             (Version::New, Schema::Migrated) => true,
             (Version::Old, _) => false,
         };
-        if !fits {
+        if !data_fits_version {
             self.violate(
                 Invariant::NoHalfRestored,
                 format!("{version:?} started on data of another side ({:?})", data.schema),
@@ -52,13 +52,13 @@ impl World {
             self.violate(Invariant::RevisionsRise, what);
         }
         if version == Version::New && self.release == Release::NoStart {
-            self.say(|| "K3s starts and ends at once".to_owned());
+            self.log_trace(|| "K3s starts and ends at once".to_owned());
             // K3s had already opened the datastore.
             self.migrate(server);
             return false;
         }
-        self.k3s = Some(Life { invocation: self.lives, version, server });
-        self.say(|| format!("K3s {version:?} starts"));
+        self.k3s = Some(Life { invocation: self.invocations, version, server });
+        self.log_trace(|| format!("K3s {version:?} starts"));
         if version == Version::New {
             self.migrate(server);
         }

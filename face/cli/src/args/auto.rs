@@ -87,9 +87,11 @@ pub struct ApproveArgs {
     pub witness: super::shared::WitnessArgs,
 }
 
+/// Parses `--until`. A date without a time means the end of that day in UTC.
 fn read_end(text: &str) -> Result<jiff::Timestamp, &'static str> {
     let text = text.trim();
-    let day = belay_policy::read_last_day(text).ok().filter(|_| !text.contains(':'));
+    let has_time = text.contains(':');
+    let day = if has_time { None } else { belay_policy::read_last_day(text).ok() };
     let end = day.map_or_else(|| text.parse(), |day| format!("{day}T23:59:59Z").parse());
     end.map_err(|_| "expected a date such as 2026-12-31, or a time such as 2026-12-31T06:00:00+01:00")
 }

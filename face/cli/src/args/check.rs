@@ -68,8 +68,10 @@ pub struct CheckArgs {
 impl CheckArgs {
     pub fn request(self) -> Check {
         let Self { channels, facts, kubeconfig, deep, manifests, save_facts, baseline, write_baseline, .. } = self;
-        let (to, objects, nodes, accept) =
-            (self.target.named(), self.objects.map(Into::into), self.nodes.into(), self.accept.accept);
+        let to = self.target.named();
+        let objects = self.objects.map(Into::into);
+        let nodes = self.nodes.into();
+        let accept = self.accept.accept;
         Check {
             to,
             channels,

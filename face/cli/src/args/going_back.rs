@@ -1,4 +1,4 @@
-//! The options of the commands that make backups, end open runs, and go back.
+//! The options of `belay backup`, `rollback`, `restore`, `resume`, `abandon` and `halt`.
 
 use std::path::PathBuf;
 

@@ -78,7 +78,8 @@ pub fn command_with_help() -> clap::Command {
     all.help_template(format!("{{about}}\n{usage}\n\n{groups}{others}\n\n{footer}"))
 }
 
-/// A script need not know which commands ask.
+/// Adds a hidden `--yes` to every command without one, so that a script need not know which commands ask for
+/// confirmation.
 fn accepting_yes(command: clap::Command) -> clap::Command {
     let command = command.mut_subcommands(accepting_yes);
     if command.get_arguments().any(|it| it.get_id() == "yes") {

@@ -116,6 +116,7 @@ pub struct IdentityArgs {
 }
 
 impl IdentityArgs {
+    /// The backup copies at `path`, with the key that decrypts them. `None` without a path.
     pub fn opening(self, path: Option<PathBuf>) -> Option<Copies> {
         Some(Copies { path: path?, identity: self.identity })
     }

@@ -205,7 +205,7 @@ pub struct FollowUpArgs {
 }
 
 impl FollowUpArgs {
-    /// The times after which to look again.
+    /// The times after the upgrade at which follow-up checks run.
     pub fn times(&self) -> Vec<Span> {
         if self.no_follow_up { Vec::new() } else { self.follow_up.clone() }
     }

@@ -10,7 +10,7 @@ use crate::output;
 
 pub async fn abandon(context: &Context, args: &OpenRunArgs) -> Result<Exit, Error> {
     let result =
-        belay_operations::abandon::abandon(context, args.run.as_deref(), args.consent.mode(), show_foreseen).await?;
+        belay_operations::abandon::abandon(context, args.run.as_deref(), args.consent.mode(), show_preview).await?;
     let (run, node) = (&result.run, result.node.as_ref());
     let ended = format!("Run {run} was abandoned and will make no further changes.");
     output::show(&result, || match node.map_or(0, |node| node.stays.len()) {
@@ -19,16 +19,19 @@ pub async fn abandon(context: &Context, args: &OpenRunArgs) -> Result<Exit, Erro
             format!("{ended} K3s stays down until you restore its backup: belay restore {run}\n")
         }
         0 => format!("{ended}\n"),
-        stays => {
-            let items = count(stays, "item remains", "items remain");
+        leftovers => {
+            let items = count(leftovers, "item remains", "items remain");
             format!("{ended} {items} on the node until you run `belay prune`. `belay restore` lists the backups.\n")
         }
     })
 }
 
-fn show_foreseen(Abandoned { run, node, other_nodes, .. }: &Abandoned) {
+fn show_preview(Abandoned { run, node, other_nodes, .. }: &Abandoned) {
     if output::is_text() {
-        std::iter::once(node.as_ref()).chain(other_nodes.values().map(Some)).for_each(|node| show_leftovers(run, node));
+        show_leftovers(run, node.as_ref());
+        for other in other_nodes.values() {
+            show_leftovers(run, Some(other));
+        }
     }
 }
 

@@ -1,4 +1,6 @@
 //! `belay auto`: enables, disables and shows the policy of this server. `belay tend` reconciles the policy.
+//!
+//! The `Switch` is the stored state of the policy: whether it is enabled, and until when it is paused.
 
 mod approve;
 mod enrol;
@@ -24,25 +26,25 @@ pub async fn auto(context: &Context, args: &AutoArgs) -> Result<Exit, Error> {
     if !matches!(verb, AutoCommand::Crd | AutoCommand::Import(_)) {
         ensure_root_on_server(context.node())?;
     }
-    let was = context.state.auto().switch().unwrap_or_default();
+    let current = context.state.auto().switch().unwrap_or_default();
     if args.dry_run {
         output::print_note("Nothing is changed (--dry-run). The result would be:\n");
     }
     match verb {
-        AutoCommand::Enable => enable(context, &Switch { enabled: true, ..was }, args.dry_run).await,
-        AutoCommand::Disable => set_switch(context, &Switch { enabled: false, ..was }, args.dry_run).await,
+        AutoCommand::Enable => enable(context, &Switch { enabled: true, ..current }, args.dry_run).await,
+        AutoCommand::Disable => set_switch(context, &Switch { enabled: false, ..current }, args.dry_run).await,
         AutoCommand::Pause { time } => {
-            set_switch(context, &Switch { paused_until: Some(from_now(*time)?), ..was }, args.dry_run).await
+            set_switch(context, &Switch { paused_until: Some(from_now(*time)?), ..current }, args.dry_run).await
         }
         AutoCommand::Approve(plan) => approve(context, plan, args.dry_run).await,
-        AutoCommand::Unpause => set_switch(context, &Switch { paused_until: None, ..was }, args.dry_run).await,
+        AutoCommand::Unpause => set_switch(context, &Switch { paused_until: None, ..current }, args.dry_run).await,
         AutoCommand::Status => {
-            if was.enabled && !timer::is_on() {
+            if current.enabled && !timer::is_on() {
                 output::print_note(
                     "warning: belay.timer is not active, so the policy is not reconciled\n  next: belay auto enable",
                 );
             }
-            show_status(context, &was).await
+            show_status(context, &current).await
         }
         AutoCommand::Import(import) => import::import(context, import, args.dry_run).await,
         AutoCommand::Enrol(enrol) => Box::pin(enrol::enrol(context, enrol, args.dry_run)).await,
@@ -88,12 +90,14 @@ fn warn_of_endless_wait(context: &Context, policy: &UpgradePolicy) -> Result<(),
 }
 
 fn warn_of_variables_of_this_shell(defaults: &str) {
-    let own = ["POLICY", "MIRROR", "ALLOW_PLAIN_HTTP", "CHANNELS", "INVENTORY", "CHECKS", "NOTIFY"];
+    let belay_names = ["POLICY", "MIRROR", "ALLOW_PLAIN_HTTP", "CHANNELS", "INVENTORY", "CHECKS", "NOTIFY"];
     let proxies = ["HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "NO_PROXY"];
-    let names = own.map(|name| format!("BELAY_{name}")).into_iter().chain(["SSL_CERT_FILE".to_owned()]);
+    let names = belay_names.map(|name| format!("BELAY_{name}")).into_iter().chain(["SSL_CERT_FILE".to_owned()]);
     for name in names.chain(proxies.into_iter().flat_map(|name| [name.to_owned(), name.to_lowercase()])) {
-        let mut kept = dotenvy::from_read_iter(defaults.as_bytes()).flatten();
-        if std::env::var(&name).is_ok_and(|value| !kept.any(|(other, its)| other == name && its == value)) {
+        let mut timer_variables = dotenvy::from_read_iter(defaults.as_bytes()).flatten();
+        if std::env::var(&name)
+            .is_ok_and(|value| !timer_variables.any(|(other, timer_value)| other == name && timer_value == value))
+        {
             output::print_note(&format!(
                 "warning: {name} is set in this shell, but not for belay.timer\n  next: add it to /etc/default/belay"
             ));

@@ -16,7 +16,7 @@ use crate::terminal::details_hint;
 
 pub async fn check(context: &Context, args: CheckArgs, format: Output) -> Result<Exit, Error> {
     if let Some(file) = &args.checks {
-        return ask_file(context, file, format).await;
+        return run_application_checks(context, file, format).await;
     }
     let limit = match args.fail_on.unwrap_or(if args.since.is_some() { FailOn::Warn } else { FailOn::Block }) {
         FailOn::Info => Some(Severity::Info),
@@ -76,7 +76,9 @@ fn text(checked: &Checked, software: Option<&InstalledSoftware>, age: Option<&st
     text += &belay_report::known_text(known, style);
     text.extend(advisories.iter().map(|balance| belay_report::advisories_text(balance, style)));
     text.extend(software.map(|software| belay_report::software_text(software, style)));
-    text.extend(reached.iter().filter(|_| !style.brief).map(|it| style.paragraph(Mark::Yes, &it.to_string())));
+    if !style.brief {
+        text.extend(reached.iter().map(|it| style.paragraph(Mark::Yes, &it.to_string())));
+    }
     // Only root can read the run records, so other users cannot tell whether there was a drill.
     let knows_drills = facts.cluster.is_some() && facts.nodes.iter().any(|node| node.helper.uid == 0);
     text += &belay_report::past_rehearsals_text(facts, to.as_ref(), knows_drills, style);
@@ -132,7 +134,7 @@ fn print_for_ci(checked: &Checked, judged_by: &Known, limit: Option<Severity>, f
 }
 
 /// Runs only the application checks in `file`. The exit code is 1 if one fails.
-async fn ask_file(context: &Context, file: &Path, format: Output) -> Result<Exit, Error> {
+async fn run_application_checks(context: &Context, file: &Path, format: Output) -> Result<Exit, Error> {
     if !matches!(format, Output::Text | Output::Json) {
         return Err(Error::usage("--checks supports only text and json output")
             .with_hint("omit --output, or use --output json"));

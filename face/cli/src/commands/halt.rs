@@ -44,22 +44,23 @@ pub async fn halt(context: &Context, args: &HaltArgs) -> Result<Exit, Error> {
     }
     if !args.no_wait {
         follow(&dir, &plan, true).await?;
-        let whole = dir.end().ok().flatten();
-        (halted.state, halted.why) = end_to_tell(whole, dir.records_of_all()?).unzip();
+        let cluster_end = dir.end().ok().flatten();
+        (halted.state, halted.why) = end_to_tell(cluster_end, dir.records_of_all()?).unzip();
     }
     print_result(&halted, args.no_wait)
 }
 
-/// Finds the end state that represents the result of the halt. In a multi-node run, the server may have committed before the halt.
-fn end_to_tell(whole: Option<ClusterEnd>, records: Vec<NodeRecord>) -> Option<(EndState, String)> {
-    records.into_iter().rev().find_map(|one| match one.record.event {
+/// Returns the end state and reason that represent the result of the halt. `cluster_end` is how the run as a whole
+/// ended. If it was halted, nodes that had committed before are skipped.
+fn end_to_tell(cluster_end: Option<ClusterEnd>, records: Vec<NodeRecord>) -> Option<(EndState, String)> {
+    records.into_iter().rev().find_map(|entry| match entry.record.event {
         Event::End { state, why } => {
-            let tells = match whole {
+            let is_result = match cluster_end {
                 Some(ClusterEnd::Whole(end)) => state == end,
                 Some(ClusterEnd::Halted) => state != EndState::Committed,
-                None => one.node.is_none(),
+                None => entry.node.is_none(),
             };
-            tells.then_some((state, why))
+            is_result.then_some((state, why))
         }
         _ => None,
     })
@@ -104,9 +105,9 @@ fn find_coordinator(dir: &RunDir) -> Result<Coordinator, Error> {
 
 /// Builds the error for a run that is not in the state directory. Asks the node whether another machine has a run in progress there.
 async fn no_run_here(context: &Context, error: RunError) -> Error {
-    let missing = matches!(error, RunError::NoRun { .. } | RunError::NoRuns);
+    let is_missing = matches!(error, RunError::NoRun { .. } | RunError::NoRuns);
     let original = Error::from(error);
-    if !missing {
+    if !is_missing {
         return original;
     }
     if context.node().is_none() && !is_root() {

@@ -57,18 +57,18 @@ async fn read_journal(context: &Context, args: &JournalSource) -> Result<Journal
 /// Reads the journal that the node keeps of a run.
 async fn read_node_journal(context: &Context, dir: Option<&RunDir>, run: &str) -> Result<JournalBytes, Error> {
     let plan = dir.and_then(|dir| dir.shown_plan().ok());
-    let over = context.node_for(plan.as_ref().and_then(|plan| plan.nodes.first()));
-    read_journal_of_node(over.as_ref(), run).await?.ok_or_else(|| no_journal(over.as_ref(), run))
+    let destination = context.node_for(plan.as_ref().and_then(|plan| plan.nodes.first()));
+    read_journal_of_node(destination.as_ref(), run).await?.ok_or_else(|| no_journal(destination.as_ref(), run))
 }
 
 /// Returns `None` if the node has no journal for this run.
-async fn read_journal_of_node(over: Option<&Destination>, run: &str) -> Result<Option<JournalBytes>, Error> {
-    let name = PathBuf::from(format!("{}:/var/lib/belay/node/runs/{run}/journal", node_name(over)));
-    Ok(open_link(over).await?.journal(run).await?.map(|bytes| JournalBytes { name, bytes, dir: None }))
+async fn read_journal_of_node(destination: Option<&Destination>, run: &str) -> Result<Option<JournalBytes>, Error> {
+    let name = PathBuf::from(format!("{}:/var/lib/belay/node/runs/{run}/journal", node_name(destination)));
+    Ok(open_link(destination).await?.journal(run).await?.map(|bytes| JournalBytes { name, bytes, dir: None }))
 }
 
-fn no_journal(over: Option<&Destination>, run: &str) -> Error {
-    Error::refused(ErrorCode::NotFound, format!("{} has no journal of run {run}", node_name(over)))
+fn no_journal(destination: Option<&Destination>, run: &str) -> Error {
+    Error::refused(ErrorCode::NotFound, format!("{} has no journal of run {run}", node_name(destination)))
         .with_hint("to list its runs, run on the node: ls /var/lib/belay/node/runs")
 }
 
@@ -78,13 +78,13 @@ fn read_file(path: &Path) -> Result<Vec<u8>, Error> {
     })
 }
 
-fn show(found: &JournalBytes) -> Result<Exit, Error> {
+fn show(journal: &JournalBytes) -> Result<Exit, Error> {
     let damaged = |error: JournalError| {
-        let name = found.dir.as_ref().map_or_else(|| found.name.display().to_string(), RunDir::id);
+        let name = journal.dir.as_ref().map_or_else(|| journal.name.display().to_string(), RunDir::id);
         Error::refused(ErrorCode::StateDamaged, error)
             .with_hint(format!("to see which record is damaged: belay journal verify {name}"))
     };
-    let (values, tail) = belay_journal::read_bytes::<Value>(&found.name, &found.bytes).map_err(damaged)?;
+    let (values, tail) = belay_journal::read_bytes::<Value>(&journal.name, &journal.bytes).map_err(damaged)?;
     if output::format() == OutputFormat::Json {
         let records: Vec<Value> = values
             .into_iter()
@@ -94,27 +94,27 @@ fn show(found: &JournalBytes) -> Result<Exit, Error> {
         return Ok(Exit::Done);
     }
     let style = output::style();
-    let accounts: Vec<NodeJournalEntry> =
+    let node_entries: Vec<NodeJournalEntry> =
         values.iter().filter_map(|record| NodeJournalEntry::from_record(&record.body)).collect();
-    let (heading, lines) = if accounts.is_empty() {
-        let (records, _) = belay_journal::read_bytes::<NodeRecord>(&found.name, &found.bytes).map_err(damaged)?;
+    let (heading, lines) = if node_entries.is_empty() {
+        let (records, _) = belay_journal::read_bytes::<NodeRecord>(&journal.name, &journal.bytes).map_err(damaged)?;
         let records: Vec<NodeRecord> = records.into_iter().map(|record| record.body).collect();
         let heading = records.first().map(|first| (first.record.run.clone(), first.record.at));
-        let plan = found.dir.as_ref().map(RunDir::shown_plan).transpose()?.or_else(|| plan_beside(&found.name));
+        let plan = journal.dir.as_ref().map(RunDir::shown_plan).transpose()?.or_else(|| plan_beside(&journal.name));
         let plan = plan.ok_or_else(|| {
             Error::refused(
                 ErrorCode::NotFound,
                 format!(
                     "could not show {}: the plan.yaml that describes its steps is not in the same directory",
-                    found.name.display()
+                    journal.name.display()
                 ),
             )
             .with_hint("to print the raw records, add --output json")
         })?;
         (heading, display::journal_lines(&plan, &records, style))
     } else {
-        let heading = accounts.first().map(|first| (format!("{}, node journal", first.run), record_time(first)));
-        (heading, accounts.iter().map(|account| node_record_line(account, style)).collect())
+        let heading = node_entries.first().map(|first| (format!("{}, node journal", first.run), record_time(first)));
+        (heading, node_entries.iter().map(|entry| node_record_line(entry, style)).collect())
     };
     if let Some((run, at)) = heading {
         output::print(&format!("{}\n", style.bold(&format!("{run} · {} (UTC)", belay_report::date_and_time(at)))));
@@ -136,13 +136,13 @@ fn plan_beside(journal: &Path) -> Option<Plan> {
     Plan::outline(&text).ok()?.plan
 }
 
-fn record_time(account: &NodeJournalEntry) -> jiff::Timestamp {
-    jiff::Timestamp::from_millisecond(i64::try_from(account.wall).unwrap_or(0)).unwrap_or_default()
+fn record_time(entry: &NodeJournalEntry) -> jiff::Timestamp {
+    jiff::Timestamp::from_millisecond(i64::try_from(entry.wall).unwrap_or(0)).unwrap_or_default()
 }
 
-fn node_record_line(account: &NodeJournalEntry, style: belay_report::Style) -> String {
+fn node_record_line(entry: &NodeJournalEntry, style: belay_report::Style) -> String {
     use belay_report::Mark;
-    let (mark, result) = match account.event.as_str() {
+    let (mark, result) = match entry.event.as_str() {
         "intent" => (Mark::Plain, "started"),
         "outcome" => (Mark::Yes, "done"),
         "failed" => (Mark::No, "failed"),
@@ -152,9 +152,9 @@ fn node_record_line(account: &NodeJournalEntry, style: belay_report::Style) -> S
         "ended" => (Mark::Plain, "ended"),
         other => (Mark::Known, other),
     };
-    let text = [account.step.as_deref(), Some(result)].into_iter().flatten().collect::<Vec<_>>().join(" ");
-    let text = account.says.as_ref().map_or_else(|| text.clone(), |says| format!("{text}: {says}"));
-    let (at, generation) = (belay_report::clock(record_time(account)), account.generation);
+    let text = [entry.step.as_deref(), Some(result)].into_iter().flatten().collect::<Vec<_>>().join(" ");
+    let text = entry.says.as_ref().map_or_else(|| text.clone(), |says| format!("{text}: {says}"));
+    let (at, generation) = (belay_report::clock(record_time(entry)), entry.generation);
     format!(
         "{} {} {} {}",
         style.dim(&at),

@@ -52,15 +52,16 @@ fn is_wanted(line: &str, known: Option<&BTreeSet<String>>) -> bool {
 
 /// The kinds of errors that the old version has logged, on all nodes.
 fn known_errors(run: &RunDir) -> Result<BTreeSet<String>, Error> {
-    let (plan, mut known) = (run.shown_plan()?, BTreeSet::new());
+    let plan = run.shown_plan()?;
+    let mut known = BTreeSet::new();
     let logs = run.logs()?;
     for (node, records) in plan.nodes.iter().zip(run.records_by_node(&plan)?) {
         let state =
             RunState::replay(node, &records).map_err(|source| RunError::IllegalRecord { run: run.id(), source })?;
         let baseline = state.proof::<Baseline>(node.node()).map_err(RunError::Proof)?;
         known.extend(baseline.and_then(|proof| proof.known_errors).unwrap_or_default());
-        let own = logs.iter().filter(|(name, _)| *name == node.node());
-        known.extend(own.flat_map(|(_, log)| errors_after_return(log, &node.from, &node.to)));
+        let node_logs = logs.iter().filter(|(name, _)| *name == node.node());
+        known.extend(node_logs.flat_map(|(_, log)| errors_after_return(log, &node.from, &node.to)));
     }
     Ok(known)
 }

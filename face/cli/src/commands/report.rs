@@ -29,8 +29,8 @@ pub fn report(context: &Context, args: &ReportArgs, format: Output) -> Result<Ex
         Output::Html => output::print(&belay_report::html(&report)),
         Output::Text | Output::Sarif => {
             let html = args.out.clone().unwrap_or_else(|| dir.report_path("html"));
-            let place = html.is_file().then(|| html.display().to_string());
-            output::print(&belay_report::text(&report, output::style(), place.as_deref()));
+            let html_path = html.is_file().then(|| html.display().to_string());
+            output::print(&belay_report::text(&report, output::style(), html_path.as_deref()));
         }
     }
     Ok(Exit::Done)
@@ -40,8 +40,8 @@ pub fn report(context: &Context, args: &ReportArgs, format: Output) -> Result<Ex
 fn list_runs(context: &Context) -> Result<Exit, Error> {
     let mut runs: Vec<RunLine> = context.state.runs()?.iter().map(run_line).collect();
     for rehearsal in context.state.rehearsals().runs()?.iter().map(run_line) {
-        let place = runs.iter().position(|run| run.started > rehearsal.started).unwrap_or(runs.len());
-        runs.insert(place, rehearsal);
+        let index = runs.iter().position(|run| run.started > rehearsal.started).unwrap_or(runs.len());
+        runs.insert(index, rehearsal);
     }
     match output::format() {
         OutputFormat::Json => output::json(&runs)?,

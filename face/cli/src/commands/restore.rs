@@ -18,30 +18,29 @@ struct Listed<'a> {
 pub async fn list_backups(context: &Context) -> Result<Exit, Error> {
     ensure_root(context.node())?;
     let mut found = open_link(context.node()).await?.restorables().await?;
-    found.retain(|one| one.what == CopyKind::Backup);
+    found.retain(|backup_copy| backup_copy.what == CopyKind::Backup);
     let style = output::style();
     let known = Restorable::backups_among(&found);
     let choice = choose_backups(&known, Retention::All);
     let good = choice.good.first().copied();
-    let line = |one: &Restorable| {
-        let (about, remark) = (
-            &one.about,
-            match good {
-                Some(good) if good.run == one.run => ", the last good one",
-                _ if choice.of_earlier_cluster(&one.about.origin.cluster).is_some() => ", from another cluster",
-                _ => "",
-            },
-        );
+    let line = |backup_copy: &Restorable| {
+        let about = &backup_copy.about;
+        let remark = match good {
+            Some(good) if good.run == backup_copy.run => ", the last good one",
+            _ if choice.of_earlier_cluster(&backup_copy.about.origin.cluster).is_some() => ", from another cluster",
+            _ => "",
+        };
         let line = format!(
             "{}  {}  {}  {:>5} objects  {:>9}  {}{remark}",
-            one.run,
-            date_and_time(one.taken_at()),
-            one.version,
+            backup_copy.run,
+            date_and_time(backup_copy.taken_at()),
+            backup_copy.version,
             about.objects,
             size(about.bytes),
             about.origin.reason
         );
-        style.plain(&line) + &if style.brief { "\n".to_owned() } else { format!("  {}\n", style.dim(&one.path)) }
+        style.plain(&line)
+            + &if style.brief { "\n".to_owned() } else { format!("  {}\n", style.dim(&backup_copy.path)) }
     };
     let listed: Vec<Listed<'_>> = found
         .iter()

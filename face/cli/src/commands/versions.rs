@@ -96,14 +96,14 @@ async fn print_upgrade_path(from: &K3sVersion, args: &VersionsArgs, knowledge: &
     if !may_exist(from, knowledge) {
         return Err(unknown_release(from, knowledge));
     }
-    let standing = CurrentVersion { tag: from.clone(), datastore: args.datastore.map(Into::into), etcd: None };
+    let current = CurrentVersion { tag: from.clone(), datastore: args.datastore.map(Into::into), etcd: None };
     let to = match &args.to {
         Some(to) => target_release(to, &args.channels, knowledge).await?,
-        None => ReleaseGraph::new(&knowledge.releases, &standing).newest().unwrap_or(from).clone(),
+        None => ReleaseGraph::new(&knowledge.releases, &current).newest().unwrap_or(from).clone(),
     };
     let mut knowledge = knowledge.clone();
-    learn_hops(&standing, &to, &args.channels, &mut knowledge).await;
-    let found = ReleaseGraph::new(&knowledge.releases, &standing).route(&to);
+    learn_hops(&current, &to, &args.channels, &mut knowledge).await;
+    let found = ReleaseGraph::new(&knowledge.releases, &current).route(&to);
     if args.to.is_none() && to == *from && !knowledge.releases.exists(from) {
         output::print_note(&format!(
             "Belay's release data has no release after {from}. To query the K3s channel server: \
@@ -112,17 +112,17 @@ async fn print_upgrade_path(from: &K3sVersion, args: &VersionsArgs, knowledge: &
     }
     match (&found, output::format()) {
         (Ok(route), _) if args.dot => output::print(&belay_report::route_dot(route)),
-        (Err(no), _) if args.dot => {
-            let hint = no
+        (Err(no_route), _) if args.dot => {
+            let hint = no_route
                 .nearest
                 .as_ref()
                 .map(|nearest| format!("draw the path to the nearest safely reachable release: --to {}", nearest.to));
-            return Err(hint.into_iter().fold(Error::refused(ErrorCode::Unsupported, no), Error::with_hint));
+            return Err(hint.into_iter().fold(Error::refused(ErrorCode::Unsupported, no_route), Error::with_hint));
         }
         (Ok(route), OutputFormat::Json) => output::json(route)?,
-        (Err(no), OutputFormat::Json) => output::json(&serde_json::json!({ "no-route": no }))?,
+        (Err(no_route), OutputFormat::Json) => output::json(&serde_json::json!({ "no-route": no_route }))?,
         (Ok(route), OutputFormat::Text) => output::print(&belay_report::route_text(route, output::style())),
-        (Err(no), OutputFormat::Text) => output::print(&belay_report::no_route_text(no, output::style())),
+        (Err(no_route), OutputFormat::Text) => output::print(&belay_report::no_route_text(no_route, output::style())),
     }
     Ok(Exit::no_if(found.is_err()))
 }

@@ -10,7 +10,8 @@ use crate::output;
 pub async fn watch(context: &Context, args: &RunArgs) -> Result<Exit, Error> {
     let dir = context.state.find_to_show(args.run.as_deref())?;
     follow(&dir, &dir.shown_plan()?, false).await?;
-    let (report, page) = (read_report(&dir)?, dir.report_path("html"));
+    let report = read_report(&dir)?;
+    let page = dir.report_path("html");
     output::show(&report, || belay_report::text(&report, output::style(), page.to_str().filter(|_| page.is_file())))?;
     Ok(report.exit_code.map_or(Exit::Done, Exit::of_code))
 }

@@ -19,9 +19,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub async fn follow(dir: &RunDir, plan: &Plan, until_released: bool) -> Result<(), Error> {
     let mut display = output::is_text().then(|| Display::new(plan));
     let clock = Clock::of_this_machine();
-    let mut seen = 0;
+    let mut records_shown = 0;
     let mut size = 0;
-    let mut noted_release = false;
+    let mut reported_interruption = false;
     // The intent of the current step of each node, by its name.
     let mut current: BTreeMap<String, Record> = BTreeMap::new();
     loop {
@@ -29,25 +29,25 @@ pub async fn follow(dir: &RunDir, plan: &Plan, until_released: bool) -> Result<(
         if new_size != size {
             size = new_size;
             let records = dir.records_of_all()?;
-            for one in records.iter().skip(seen) {
-                let (node, record) = (one.node_in(plan), &one.record);
+            for entry in records.iter().skip(records_shown) {
+                let (node, record) = (entry.node_in(plan), &entry.record);
                 if let Some(display) = &mut display {
                     display.event(node, record);
                 }
                 update_current(&mut current, node, record);
             }
-            seen = records.len();
+            records_shown = records.len();
             // Other nodes of the run may still be in progress.
             let is_over = || !matches!(dir.end(), Ok(None));
-            if records.last().is_some_and(|one| matches!(one.record.event, Event::End { .. })) && is_over() {
+            if records.last().is_some_and(|entry| matches!(entry.record.event, Event::End { .. })) && is_over() {
                 return Ok(());
             }
         }
         if !dir.is_held() && until_released {
             return Ok(());
         }
-        if !noted_release && !dir.is_held() {
-            noted_release = true;
+        if !reported_interruption && !dir.is_held() {
+            reported_interruption = true;
             output::print_note(&format!(
                 "The run was interrupted. Continue with `belay resume {0}`, or roll back with `belay rollback {0}`",
                 dir.id()

@@ -39,21 +39,21 @@ pub(super) struct RecordLines {
     /// Whether clients lose the API when this node is down.
     pub is_the_api: bool,
     /// The text that announces a rollback.
-    turn: String,
+    rollback_heading: String,
     /// The plan's rollback mode.
-    class: RollbackMode,
+    rollback_mode: RollbackMode,
     /// The kind and the time limit of each step, by its id.
     steps: BTreeMap<String, (StepKind, Span)>,
     current: Option<String>,
     /// The latest result of each health check of the current step.
     gates: BTreeMap<&'static str, Verdict>,
     /// The message of the last health check that did not pass.
-    last_no: String,
+    last_failure: String,
 }
 
 impl RecordLines {
     pub fn new(plan: &NodePlan, style: Style) -> Self {
-        let back = Reached::ALL.into_iter().flat_map(|reached| plan.inverse(reached));
+        let rollback_steps = Reached::ALL.into_iter().flat_map(|reached| plan.inverse(reached));
         Self {
             style,
             node: plan.node().to_owned(),
@@ -64,16 +64,21 @@ impl RecordLines {
             end: None,
             is_the_api: !plan.way_back.class.is_of_member() || plan.expect.api_gap != Span::ZERO,
             title: title(plan.goal, &plan.from, &plan.to, plan.node()),
-            turn: if plan.goal == Goal::Reboot {
+            rollback_heading: if plan.goal == Goal::Reboot {
                 "Ending without a reboot".to_owned()
             } else {
                 format!("Rolling back to {}", plan.from)
             },
-            class: plan.way_back.class,
-            steps: plan.steps().cloned().chain(back).map(|step| (step.id, (step.kind, step.deadline))).collect(),
+            rollback_mode: plan.way_back.class,
+            steps: plan
+                .steps()
+                .cloned()
+                .chain(rollback_steps)
+                .map(|step| (step.id, (step.kind, step.deadline)))
+                .collect(),
             current: None,
             gates: BTreeMap::new(),
-            last_no: String::new(),
+            last_failure: String::new(),
         }
     }
 
@@ -146,7 +151,9 @@ impl RecordLines {
                 let (mark, result) = probe_result(*state);
                 Some((mark, with_detail(&format!("{}: {result}", self.step_title(step)), says)))
             }
-            Event::Turn { reached, cause } => Some((Mark::Back, self.going_back(*reached, self.cause_to_print(cause)))),
+            Event::Turn { reached, cause } => {
+                Some((Mark::Back, self.rollback_text(*reached, self.cause_to_print(cause))))
+            }
             // The summary follows.
             Event::End { .. } if !self.names_node => None,
             Event::End { state, .. } => Some((end_mark(*state), end_name(*state, self.goal).to_owned())),
@@ -163,7 +170,7 @@ impl RecordLines {
     /// The part of a step's error that the failed health check has not already reported, such as K3s' last error.
     fn added_to_check(&self, fault: Option<&Fault>) -> String {
         let whole = fault_text(fault);
-        whole.split_once(&self.last_no).map_or(&*whole, |(_, rest)| rest.trim_start_matches(['.', ' '])).to_owned()
+        whole.split_once(&self.last_failure).map_or(&*whole, |(_, rest)| rest.trim_start_matches(['.', ' '])).to_owned()
     }
 
     fn retry_text(&self, step: &str, attempt: u32) -> String {
@@ -211,7 +218,7 @@ impl RecordLines {
                 (probe_result(*state).0, with_detail(&format!("{step} {}", probe_result(*state).1), says))
             }
             Event::Gate { step, answer } => (verdict(answer.verdict).0, format!("{step} {}", gate_text(answer))),
-            Event::Turn { reached, cause } => (Mark::Back, self.going_back(*reached, &cause.why)),
+            Event::Turn { reached, cause } => (Mark::Back, self.rollback_text(*reached, &cause.why)),
             Event::Measured { probes: 0, .. } => (Mark::Plain, "API downtime not measured".to_owned()),
             Event::Measured { outages, probes, .. } => {
                 let gaps: Vec<String> = Outage::downtimes(outages).map(duration).collect();
@@ -298,7 +305,7 @@ impl RecordLines {
             }
             Event::Gate { answer, .. } => paragraph(verdict(answer.verdict).0, &gate_text(answer)),
             Event::Turn { reached, cause } => {
-                paragraph(Mark::Back, &self.going_back(*reached, self.cause_to_print(cause)))
+                paragraph(Mark::Back, &self.rollback_text(*reached, self.cause_to_print(cause)))
             }
             Event::Note { says } => paragraph(Mark::Known, says),
             Event::Superseded { says } => paragraph(Mark::No, says),
@@ -322,7 +329,7 @@ impl RecordLines {
             Event::Gate { answer, .. } => {
                 self.gates.insert(answer.name.name(), answer.verdict);
                 if answer.verdict != Verdict::Yes {
-                    answer.says.trim_end_matches('.').clone_into(&mut self.last_no);
+                    answer.says.trim_end_matches('.').clone_into(&mut self.last_failure);
                 }
             }
             Event::Outcome { .. } | Event::Turn { .. } | Event::Superseded { .. } | Event::End { .. } => {
@@ -340,11 +347,12 @@ impl RecordLines {
     /// The cause of a rollback, or nothing if it is shown elsewhere. A failed step or health check has its own line above, and a cluster
     /// report shows the cause both for the node and in the result.
     fn cause_to_print<'a>(&self, cause: &'a TurnCause) -> &'a str {
-        if cause.step.is_some() || self.is_in_cluster { "" } else { &cause.why }
+        let is_step_failure = cause.step.is_some();
+        if is_step_failure || self.is_in_cluster { "" } else { &cause.why }
     }
 
-    fn going_back(&self, reached: Reached, why: &str) -> String {
-        let how = match (reached, self.class) {
+    fn rollback_text(&self, reached: Reached, why: &str) -> String {
+        let how = match (reached, self.rollback_mode) {
             (Reached::Prepared, _) if self.goal != Goal::Reboot => {
                 return with_detail("Cleaning up; K3s was not changed", why);
             }
@@ -352,7 +360,7 @@ impl RecordLines {
             (Reached::SwappedBack, _) => " with the datastore, because the binary-only rollback failed",
             _ => "",
         };
-        with_detail(&format!("{}{how}", self.turn), why)
+        with_detail(&format!("{}{how}", self.rollback_heading), why)
     }
 
     /// A finished step, cut to one line of the terminal.
@@ -374,8 +382,12 @@ impl RecordLines {
         }
         let summary =
             self.steps.get(step).map_or_else(String::new, |(kind, _)| proof_summary(*kind, proof, !self.style.brief));
-        let yes = self.gates.values().filter(|verdict| **verdict == Verdict::Yes).count();
-        if summary.is_empty() && yes > 0 { count(yes, "health check passed", "health checks passed") } else { summary }
+        let passed = self.gates.values().filter(|verdict| **verdict == Verdict::Yes).count();
+        if summary.is_empty() && passed > 0 {
+            count(passed, "health check passed", "health checks passed")
+        } else {
+            summary
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 use belay_checks::Finding;
 use quick_junit::{TestCaseStatus, TestSuite};
 
-use super::{CheckReport, description, place};
+use super::{CheckReport, description, node_or_cluster};
 use crate::junit::{case, failed, printable, skipped};
 
 /// The result of a check as JUnit XML: a test case for each finding, and one for each rule without a finding.
@@ -10,7 +10,7 @@ use crate::junit::{case, failed, printable, skipped};
 /// findings are `skipped`. All others pass, with their text in `system-out`.
 pub fn check_junit(report: &CheckReport<'_>) -> Result<String, quick_junit::SerializeError> {
     let of_finding = |finding: &Finding, is_known: bool| {
-        let with = |status| case(&format!("check.{}", place(finding)), &finding.rule, status);
+        let with = |status| case(&format!("check.{}", node_or_cluster(finding)), &finding.rule, status);
         match &finding.accepted {
             Some(accepted) => with(skipped(&format!("accepted by {} until {}", accepted.by, accepted.until))),
             None if is_known => with(skipped("known: in the baseline")),

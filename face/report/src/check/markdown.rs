@@ -2,7 +2,7 @@ use std::fmt::Write as _;
 
 use belay_checks::{Finding, Verdict};
 
-use super::{CheckReport, place};
+use super::{CheckReport, node_or_cluster};
 use crate::advisories_text::advisories_sentence;
 use crate::api_users_text::api_users_markdown;
 use crate::markdown::cell;
@@ -27,7 +27,7 @@ pub fn check_markdown(report: &CheckReport<'_>) -> String {
                 "| {} | `{}` | {} | {unknown}{}{} | {} |",
                 finding.severity,
                 finding.rule,
-                cell(place(finding)),
+                cell(node_or_cluster(finding)),
                 cell(&finding.title),
                 cell(&evidence),
                 cell(&finding.fix)
@@ -41,8 +41,13 @@ pub fn check_markdown(report: &CheckReport<'_>) -> String {
             let heading = if index == 0 { format!("\n{heading}:\n\n") } else { String::new() };
             let why = finding.accepted.as_ref().map(|a| format!(" ({} until {}: {})", a.by, a.until, a.reason));
             let why = cell(&why.unwrap_or_default());
-            let _ =
-                writeln!(out, "{heading}- `{}` {}: {}{why}", finding.rule, cell(place(finding)), cell(&finding.title));
+            let _ = writeln!(
+                out,
+                "{heading}- `{}` {}: {}{why}",
+                finding.rule,
+                cell(node_or_cluster(finding)),
+                cell(&finding.title)
+            );
         }
     };
     excused("Accepted", &mut report.findings.iter().filter(|finding| finding.accepted.is_some()));

@@ -1,7 +1,7 @@
 use belay_checks::{Finding, RuleRow, Severity, Verdict};
 use serde_json::{Value as Json, json};
 
-use super::{CheckReport, description, place};
+use super::{CheckReport, description, node_or_cluster};
 
 /// The result of a check as SARIF 2.1.0 (https://docs.oasis-open.org/sarif/sarif/v2.1.0/), for code scanning.
 ///
@@ -39,23 +39,23 @@ fn rule(rule: &RuleRow) -> Json {
 }
 
 fn results(finding: &Finding, state: &str) -> Vec<Json> {
-    let logical = json!({ "logicalLocations": [{ "name": place(finding), "kind": "resource" }] });
+    let logical = json!({ "logicalLocations": [{ "name": node_or_cluster(finding), "kind": "resource" }] });
     let (in_folders, others): (Vec<&String>, Vec<&String>) = finding
         .evidence
         .iter()
-        .partition(|seen| Finding::place_in_evidence(seen).is_some_and(|(file, _)| !file.starts_with('/')));
+        .partition(|evidence| Finding::place_in_evidence(evidence).is_some_and(|(file, _)| !file.starts_with('/')));
     if in_folders.is_empty() {
-        let locations = std::iter::once(logical).chain(others.into_iter().filter_map(|seen| physical(seen)));
+        let locations = std::iter::once(logical).chain(others.into_iter().filter_map(|evidence| physical(evidence)));
         return vec![result(finding, state, &description(finding), "", locations.collect())];
     }
-    let result_for = |seen: &String| {
-        let text = format!("{}: {seen}. {} Fix: {}", finding.title, finding.means, finding.fix);
-        result(finding, state, &text, seen, physical(seen).into_iter().chain([logical.clone()]).collect())
+    let result_for = |evidence: &String| {
+        let text = format!("{}: {evidence}. {} Fix: {}", finding.title, finding.means, finding.fix);
+        result(finding, state, &text, evidence, physical(evidence).into_iter().chain([logical.clone()]).collect())
     };
     in_folders.into_iter().map(result_for).collect()
 }
 
-fn result(finding: &Finding, state: &str, text: &str, seen: &str, locations: Vec<Json>) -> Json {
+fn result(finding: &Finding, state: &str, text: &str, evidence: &str, locations: Vec<Json>) -> Json {
     let suppressions: Vec<Json> = finding
         .accepted
         .iter()
@@ -72,18 +72,18 @@ fn result(finding: &Finding, state: &str, text: &str, seen: &str, locations: Vec
         "locations": locations,
         "baselineState": state,
         "suppressions": suppressions,
-        "partialFingerprints": { "rule-and-place/v1": format!("{}@{}{}", finding.rule, place(finding), without_line(seen)) },
+        "partialFingerprints": { "rule-and-place/v1": format!("{}@{}{}", finding.rule, node_or_cluster(finding), without_line(evidence)) },
     })
 }
 
 /// The evidence without its line number, so that the result stays the same when lines are added above it.
-fn without_line(seen: &str) -> String {
-    seen.rsplit_once(':').map_or_else(String::new, |(before, _)| format!("@{before}"))
+fn without_line(evidence: &str) -> String {
+    evidence.rsplit_once(':').map_or_else(String::new, |(before, _)| format!("@{before}"))
 }
 
 /// The physical location of evidence that contains `file:line`; `None` for any other.
-fn physical(seen: &str) -> Option<Json> {
-    let (file, line) = Finding::place_in_evidence(seen)?;
+fn physical(evidence: &str) -> Option<Json> {
+    let (file, line) = Finding::place_in_evidence(evidence)?;
     let region = json!({ "startLine": line });
     let artifact = if file.starts_with('/') {
         json!({ "uri": format!("file://{file}") })

@@ -8,14 +8,14 @@ use crate::output;
 
 pub async fn approve(context: &Context, args: &ApproveArgs, dry_run: bool) -> Result<Exit, Error> {
     let ApproveArgs { plan, key, until, witness } = args.clone();
-    let asked = Approve { plan, key, until, witness: witness.witness, dry_run };
-    if let Some(accepted) = approve::accept_follow_ups(context, &asked)? {
+    let request = Approve { plan, key, until, witness: witness.witness, dry_run };
+    if let Some(accepted) = approve::accept_follow_ups(context, &request)? {
         let is = if dry_run { "would be" } else { "are" };
-        let says =
+        let message =
             format!("These regressions {is} accepted for run {}:\n  {}\n", accepted.run, accepted.worse.join("\n  "));
-        return output::show(&accepted, || says);
+        return output::show(&accepted, || message);
     }
-    let approved = approve::approve(context, &asked).await?;
+    let approved = approve::approve(context, &request).await?;
     output::show(&approved, || text(&approved, &args.plan, dry_run))
 }
 

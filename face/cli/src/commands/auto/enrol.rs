@@ -27,16 +27,18 @@ pub async fn enrol(context: &Context, args: &EnrolArgs, dry_run: bool) -> Result
             enrolment::enrol(context, mode, &without, &args.new_host_key).await?
         }
     };
-    let is_well = nodes.iter().all(|node| node.ok);
-    let last = match (args.remove, is_well) {
+    let all_succeeded = nodes.iter().all(|node| node.ok);
+    let closing_line = match (args.remove, all_succeeded) {
         _ if dry_run => "",
         (true, _) => "The key was removed. New nodes are no longer enrolled automatically.\n",
         (false, false) => "Fix the errors above, then run again: belay auto enrol\n",
         (false, true) if context.state.auto().wants_passes() => "Next: belay auto status\n",
         (false, true) => "Next: belay auto enable, or belay upgrade\n",
     };
-    output::show(&json!({ "nodes": nodes, "dry-run": dry_run }), || nodes.iter().map(text).collect::<String>() + last)?;
-    Ok(if is_well { Exit::Done } else { Exit::No })
+    output::show(&json!({ "nodes": nodes, "dry-run": dry_run }), || {
+        nodes.iter().map(text).collect::<String>() + closing_line
+    })?;
+    Ok(if all_succeeded { Exit::Done } else { Exit::No })
 }
 
 fn text(NodeResult { node, ok, says, next }: &NodeResult) -> String {

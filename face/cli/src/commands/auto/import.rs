@@ -29,18 +29,21 @@ pub async fn import(context: &Context, args: &ImportArgs, dry_run: bool) -> Resu
     })?;
     plans.retain(SucPlan::upgrades_k3s);
     if args.take_over {
-        ensure_none_at_work(&plans)?;
+        ensure_none_in_progress(&plans)?;
     }
     let text = write_policy_file(&spec);
-    if let Some(file) = args.out.as_ref().filter(|_| !dry_run) {
+    if let Some(file) = &args.out
+        && !dry_run
+    {
         write_new_file(file, &text)?;
     }
-    let (names, on) = (plans.iter().map(SucPlan::to_string).collect::<Vec<_>>().join(" and "), nodes.join(", "));
+    let names = plans.iter().map(SucPlan::to_string).collect::<Vec<_>>().join(" and ");
+    let node_names = nodes.join(", ");
     let takes_over = args.take_over && !dry_run;
     if takes_over {
         disable_plans(&api, &plans, &nodes).await?;
         notes.push(format!(
-            "Belay has disabled {names} on {on}. You can now remove the Plans from Git; until you do, they still \
+            "Belay has disabled {names} on {node_names}. You can now remove the Plans from Git; until you do, they still \
              select new nodes."
         ));
         notes.push(
@@ -52,7 +55,7 @@ pub async fn import(context: &Context, args: &ImportArgs, dry_run: bool) -> Resu
             notes.push("If this server has no SSH access to the other nodes, first run: belay auto enrol".to_owned());
         }
     } else {
-        notes.push(format!("--take-over would disable {names} on {on}."));
+        notes.push(format!("--take-over would disable {names} on {node_names}."));
     }
     match output::format() {
         OutputFormat::Json => {
@@ -73,10 +76,10 @@ async fn disable_plans(api: &Api, plans: &[SucPlan], nodes: &[String]) -> Result
         api.disable_plans_on(node, plans).await.map_err(failed)?;
     }
     // A Job that has started in the meantime would overwrite the label when it ends.
-    ensure_none_at_work(&api.suc_plans().await.map_err(failed)?.0)
+    ensure_none_in_progress(&api.suc_plans().await.map_err(failed)?.0)
 }
 
-fn ensure_none_at_work(plans: &[SucPlan]) -> Result<(), Error> {
+fn ensure_none_in_progress(plans: &[SucPlan]) -> Result<(), Error> {
     let Some(plan) = plans.iter().find(|plan| plan.upgrades_k3s() && !plan.at_work_on().is_empty()) else {
         return Ok(());
     };

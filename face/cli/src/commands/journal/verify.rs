@@ -99,8 +99,8 @@ pub async fn verify(context: &Context, args: &JournalSource, export: Option<&Pat
         OutputFormat::Json => output::json(&all)?,
         OutputFormat::Text => print_result(&all),
     }
-    let whole = all.coordinator.whole && all.nodes().all(Compared::is_whole);
-    Ok(Exit::no_if(!whole))
+    let is_intact = all.coordinator.whole && all.nodes().all(Compared::is_whole);
+    Ok(Exit::no_if(!is_intact))
 }
 
 /// Compares the journal on each node of the run with that of the coordinator.
@@ -120,7 +120,7 @@ async fn compare_nodes(
         let trail = Trail::read(export, machine.as_ref(), &run).await?;
         let node = name.or(plans.first().map(NodePlan::node));
         results.push(match read_journal_of_node(machine.as_ref(), &run).await {
-            Ok(Some(found)) => compare(coordinator, dir, name, (&found, trail.examine(&found, node)?))?,
+            Ok(Some(found)) => compare(coordinator, dir, name, &found, trail.examine(&found, node)?)?,
             Ok(None) if trail.compare(&[], Side::Node, node).contradicts() => {
                 let node = node.unwrap_or("the node");
                 let missing = format!("The journal on {node} is missing, although the audit trail has its records");
@@ -138,7 +138,8 @@ fn compare(
     coordinator: &Verified,
     dir: &RunDir,
     name: Option<&str>,
-    (found, node): (&JournalBytes, Verified),
+    found: &JournalBytes,
+    node: Verified,
 ) -> Result<Compared, Error> {
     let comparable = coordinator.whole && node.whole;
     let disagreements =
@@ -226,9 +227,13 @@ pub(super) fn examine(found: &JournalBytes) -> Result<Verified, Error> {
 /// The first record that cannot follow those before it on the same node, and why.
 fn first_illegal(plan: &Plan, records: &[belay_journal::Record<NodeRecord>]) -> Option<(u64, String)> {
     let of_node = |node: &NodePlan| {
-        let own: Vec<_> = records.iter().filter(|record| record.body.node_in(plan) == node.node()).collect();
-        let illegal = RunState::replay(node, own.iter().map(|record| &record.body.record)).err()?;
-        let seq = illegal.record.checked_sub(1).and_then(|index| own.get(index)).map_or(u64::MAX, |record| record.seq);
+        let node_records: Vec<_> = records.iter().filter(|record| record.body.node_in(plan) == node.node()).collect();
+        let illegal = RunState::replay(node, node_records.iter().map(|record| &record.body.record)).err()?;
+        let seq = illegal
+            .record
+            .checked_sub(1)
+            .and_then(|index| node_records.get(index))
+            .map_or(u64::MAX, |record| record.seq);
         Some((seq, illegal.why.to_owned()))
     };
     plan.nodes.iter().filter_map(of_node).min()

@@ -49,13 +49,13 @@ pub(super) async fn follow(context: &Context, args: &LogsArgs) -> Result<Exit, E
         // A run that has just started has not recorded the old version's errors yet.
         let known = if args.new { Some(known_errors(&run)?) } else { None };
         for node in &mut nodes {
-            let was_silent = node.link.is_none() && !node.last.is_empty();
+            let was_disconnected = node.link.is_none() && !node.last.is_empty();
             match node.new_lines().await {
                 Ok(lines) => lines
                     .iter()
                     .filter(|line| is_wanted(line, known.as_ref()))
                     .for_each(|line| print_line(output::format(), several.then_some(&node.name), line)),
-                Err(_) if was_silent => {}
+                Err(_) if was_disconnected => {}
                 Err(error) if node.last.is_empty() => return Err(error.into()),
                 Err(error) => output::print_note(&format!("{error}; retrying")),
             }
@@ -83,16 +83,18 @@ impl NodeLog {
 /// Returns the lines of `now` that are not in `before`. Duplicates are counted: a line that is twice in `now` and once in `before` is
 /// returned once.
 fn added(before: &[String], now: &[String]) -> Vec<String> {
-    let mut seen: HashMap<&str, usize> = HashMap::new();
-    before.iter().for_each(|line| *seen.entry(line).or_default() += 1);
-    let is_new = |line: &&String| match seen.get_mut(line.as_str()) {
-        Some(count) if *count > 0 => {
-            *count -= 1;
-            false
+    let mut unmatched: HashMap<&str, usize> = HashMap::new();
+    for line in before {
+        *unmatched.entry(line).or_default() += 1;
+    }
+    let mut new_lines = Vec::new();
+    for line in now {
+        match unmatched.get_mut(line.as_str()) {
+            Some(count) if *count > 0 => *count -= 1,
+            _ => new_lines.push(line.clone()),
         }
-        _ => true,
-    };
-    now.iter().filter(is_new).cloned().collect()
+    }
+    new_lines
 }
 
 fn print_line(format: OutputFormat, node: Option<&String>, line: &str) {

@@ -44,19 +44,20 @@ impl Axis {
         busy.sort();
         let first = busy.first().map_or(first, |(from, _)| first.min(*from));
         let last = busy.iter().map(|(_, to)| *to).fold(last, Timestamp::max);
-        let ran: u64 = busy.iter().map(|(from, to)| between(*from, *to).as_millis()).fold(0, u64::saturating_add);
-        let short = |length: Span| length > MIN_PAUSE && length.as_millis() > ran / 4;
+        let busy_millis: u64 =
+            busy.iter().map(|(from, to)| between(*from, *to).as_millis()).fold(0, u64::saturating_add);
+        let is_long_pause = |length: Span| length > MIN_PAUSE && length.as_millis() > busy_millis / 4;
         let mut spans: Vec<(Timestamp, Timestamp, bool)> = Vec::new();
-        let (mut at, mut begun) = (first, first);
+        let (mut busy_until, mut span_start) = (first, first);
         for (from, to) in busy.into_iter().chain([(last, last)]) {
-            if short(between(at, from)) {
-                spans.push((begun, at, false));
-                spans.push((at, from, true));
-                begun = from;
+            if is_long_pause(between(busy_until, from)) {
+                spans.push((span_start, busy_until, false));
+                spans.push((busy_until, from, true));
+                span_start = from;
             }
-            at = at.max(to);
+            busy_until = busy_until.max(to);
         }
-        spans.push((begun, at, false));
+        spans.push((span_start, busy_until, false));
         let drawn: f64 = spans.iter().filter(|(.., pause)| !pause).map(|(from, to, _)| millis(*from, *to)).sum();
         let pauses = spans.iter().filter(|(.., pause)| *pause).count() as f64;
         let pause = (PAUSE_WIDTH * width).min(width / 2.0 / pauses.max(1.0));
