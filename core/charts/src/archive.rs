@@ -24,9 +24,11 @@ impl ChartArchive {
     #[must_use]
     pub fn read(bytes: &[u8]) -> Option<Self> {
         let mut archive = tar::Archive::new(GzDecoder::new(bytes).take(MAX_UNPACKED));
-        let (mut chart, mut templates) = (None, Vec::new());
+        let mut chart = None;
+        let mut templates = Vec::new();
         for entry in archive.entries().ok()? {
-            let (mut entry, mut content) = (entry.ok()?, Vec::new());
+            let mut entry = entry.ok()?;
+            let mut content = Vec::new();
             entry.read_to_end(&mut content).ok()?;
             let (path, text) = (entry.path_bytes(), String::from_utf8_lossy(&content));
             match String::from_utf8_lossy(&path).trim_start_matches("./").split_once('/') {

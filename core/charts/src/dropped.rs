@@ -38,7 +38,9 @@ pub fn dropped_by_chart(values: &ChartValues, next: &Reads) -> Option<Vec<Droppe
         let levels: Vec<&str> = name.split('.').collect();
         if let [above @ .., _, last] = levels.as_slice() {
             let shorter = format!("{}.{last}", above.join("."));
-            deeper.extend(in_effect.contains(&shorter).then_some((shorter, name)));
+            if in_effect.contains(&shorter) {
+                deeper.insert(shorter, name);
+            }
         }
     }
     let new_name = |key: &str| {
@@ -55,6 +57,9 @@ pub fn dropped_by_chart(values: &ChartValues, next: &Reads) -> Option<Vec<Droppe
 /// releases.
 #[must_use]
 pub fn dropped_by_table(values: &ChartValues, from: u32, to: u32) -> Vec<DroppedValue> {
+    if values.chart != "traefik" {
+        return Vec::new();
+    }
     let is_last_level = |key: &&String| {
         let below = format!("{key}.");
         !values.keys.get(values.keys.partition_point(|it| *it < below)).is_some_and(|it| it.starts_with(&below))
@@ -64,8 +69,7 @@ pub fn dropped_by_table(values: &ChartValues, from: u32, to: u32) -> Vec<Dropped
         Some(keys) => (keys.iter().collect(), 0),
         None => (values.keys.iter().filter(is_last_level).collect(), from),
     };
-    let of_traefik = keys.into_iter().filter(|_| values.chart == "traefik");
-    of_traefik.filter_map(|key| unless_set_twice(values, key, Some(later_names(key, from, to).pop()?))).collect()
+    keys.into_iter().filter_map(|key| unless_set_twice(values, key, Some(later_names(key, from, to).pop()?))).collect()
 }
 
 /// Describes a dropped value. `None` if the user has also set it under the new name.
@@ -87,9 +91,9 @@ fn limits_access(key: &str) -> bool {
 /// The names that a value is given in the chart versions after `from`, up to and including `to`.
 fn later_names(key: &str, from: u32, to: u32) -> Vec<String> {
     if let Some((service, rest)) = key.strip_prefix(FURTHER_SERVICES).and_then(|rest| rest.split_once('.')) {
-        let own = format!("{FURTHER_SERVICES}{service}");
+        let service_prefix = format!("{FURTHER_SERVICES}{service}");
         let names = names_in_table(&format!("service.{rest}"), from, to);
-        return names.iter().map(|name| name.replacen("service", &own, 1)).collect();
+        return names.iter().map(|name| name.replacen("service", &service_prefix, 1)).collect();
     }
     names_in_table(key, from, to)
 }

@@ -20,15 +20,15 @@ impl Reads {
     /// `None` if there is no template, or if Belay cannot analyse one of them.
     #[must_use]
     pub fn of_templates(templates: &[String]) -> Option<Self> {
-        crate::trace::trace(templates).filter(|_| !templates.is_empty())
+        if templates.is_empty() { None } else { crate::trace::trace(templates) }
     }
 
     /// Whether the chart reads this value, such as `service.type`.
     #[must_use]
     pub fn has(&self, key: &str) -> bool {
         let key: Vec<&str> = key.split('.').collect();
-        let agrees = |path: &Path| path.iter().zip(&key).all(|(level, name)| level == ANY || level == name);
-        self.whole.iter().any(agrees) || self.named.iter().any(|path| path.len() >= key.len() && agrees(path))
+        let matches_key = |path: &Path| path.iter().zip(&key).all(|(level, name)| level == ANY || level == name);
+        self.whole.iter().any(matches_key) || self.named.iter().any(|path| path.len() >= key.len() && matches_key(path))
     }
 
     /// Returns the name that equals `key` with one additional segment, if the templates refer to exactly one such name.
@@ -41,6 +41,6 @@ impl Reads {
             (at > 0 && rest == below).then(|| [above, &[level], below].concat().join("."))
         };
         let mut found: BTreeSet<String> = self.named.iter().filter_map(with_level).collect();
-        found.pop_first().filter(|_| found.is_empty())
+        if found.len() == 1 { found.pop_first() } else { None }
     }
 }

@@ -56,7 +56,9 @@ type Tokens<'a> = Peekable<IntoIter<Token<'a>>>;
 
 /// `None` if the text is not a valid template.
 pub(crate) fn parse(mut rest: &str) -> Option<Vec<Node<'_>>> {
-    let (mut top, mut open): (Vec<Node<'_>>, Vec<Vec<Branch<'_>>>) = (Vec::new(), Vec::new());
+    let mut top_level: Vec<Node<'_>> = Vec::new();
+    // The blocks whose `end` has not been read yet, the innermost last.
+    let mut open_blocks: Vec<Vec<Branch<'_>>> = Vec::new();
     while let Some((_, action)) = rest.split_once("{{") {
         rest = action.strip_prefix('-').unwrap_or(action);
         let tokens = &mut split_action(&mut rest)?.into_iter().peekable();
@@ -64,19 +66,27 @@ pub(crate) fn parse(mut rest: &str) -> Option<Vec<Node<'_>>> {
         let is_keyword =
             |it: &Token<'_>| matches!(it, Token::Word("if" | "with" | "range" | "define" | "block" | "end"));
         let keyword = if let Some(Token::Word(word)) = tokens.next_if(is_keyword) { word } else { "" };
-        let head = pipeline(tokens, 0).filter(|_| tokens.peek().is_none() && open.len() < MAX_NESTING)?;
+        let head = pipeline(tokens, 0)?;
+        if tokens.peek().is_some() || open_blocks.len() >= MAX_NESTING {
+            return None;
+        }
         let node = match keyword {
             "" if !is_else => Node::Action(head),
-            "end" => Node::Block(open.pop()?),
+            "end" => Node::Block(open_blocks.pop()?),
             _ => {
-                open.extend((!is_else).then(Vec::new));
-                open.last_mut()?.push(Branch { keyword, head, body: Vec::new() });
+                if !is_else {
+                    open_blocks.push(Vec::new());
+                }
+                open_blocks.last_mut()?.push(Branch { keyword, head, body: Vec::new() });
                 continue;
             }
         };
-        open.last_mut().and_then(|block| block.last_mut()).map_or(&mut top, |branch| &mut branch.body).push(node);
+        match open_blocks.last_mut().and_then(|block| block.last_mut()) {
+            Some(branch) => branch.body.push(node),
+            None => top_level.push(node),
+        }
     }
-    open.is_empty().then_some(top)
+    open_blocks.is_empty().then_some(top_level)
 }
 
 /// Takes the tokens up to the end of an action from `rest`.

@@ -49,7 +49,8 @@ impl<'a> Meaning<'a> {
 
     /// Returns a dictionary that contains this under the key `name`.
     fn under(&self, name: &str) -> Self {
-        let deeper = |(place, value): &(Path, Path)| ([&[name.to_owned()], place.as_slice()].concat(), value.clone());
+        let deeper =
+            |(location, value): &(Path, Path)| ([&[name.to_owned()], location.as_slice()].concat(), value.clone());
         Self { values: self.values.iter().map(deeper).collect(), text: None }
     }
 
@@ -58,7 +59,7 @@ impl<'a> Meaning<'a> {
     }
 }
 
-/// The dot and the variables, the innermost last.
+/// The template's variables by name, the innermost last. The dot (`.`) has the empty name.
 type Scope<'a> = Vec<(&'a str, Meaning<'a>)>;
 
 #[derive(Default)]
@@ -77,7 +78,7 @@ pub(crate) fn trace(templates: &[String]) -> Option<Reads> {
     let mut trace = Trace { defined: files.iter().flatten().filter_map(definition).collect(), ..Trace::default() };
     let root = Meaning { values: [(Path::new(), Path::new())].into(), text: None }.under("Values");
     for nodes in &files {
-        trace.follow(nodes, &mut vec![("", root.clone()), ("$", root.clone())])?;
+        trace.trace_nodes(nodes, &mut vec![("", root.clone()), ("$", root.clone())])?;
     }
     Some(trace.reads)
 }
@@ -96,8 +97,11 @@ fn widen<'a>(scope: &mut Scope<'a>, variable: &str, more: &Meaning<'a>) {
 }
 
 impl<'a> Trace<'a> {
-    fn follow(&mut self, nodes: &'a [Node<'a>], scope: &mut Scope<'a>) -> Option<()> {
-        self.nesting = Some(self.nesting + 1).filter(|nesting| *nesting < MAX_NESTING)?;
+    fn trace_nodes(&mut self, nodes: &'a [Node<'a>], scope: &mut Scope<'a>) -> Option<()> {
+        if self.nesting + 1 >= MAX_NESTING {
+            return None;
+        }
+        self.nesting += 1;
         for node in nodes {
             match node {
                 Node::Action(pipeline) => {
@@ -106,20 +110,22 @@ impl<'a> Trace<'a> {
                         self.use_whole(&[result]);
                     }
                 }
-                Node::Block(branches) => self.follow_block(branches, scope)?,
+                Node::Block(branches) => self.trace_block(branches, scope)?,
             }
         }
         self.nesting -= 1;
         Some(())
     }
 
-    fn follow_block(&mut self, branches: &'a [Branch<'a>], scope: &mut Scope<'a>) -> Option<()> {
+    fn trace_block(&mut self, branches: &'a [Branch<'a>], scope: &mut Scope<'a>) -> Option<()> {
         let outside = scope.len();
         for Branch { keyword, head, body } in branches.iter().filter(|it| it.keyword != "define") {
             let dot = self.evaluate(head, scope, *keyword == "range")?;
             let with_head = scope.len();
-            scope.extend(matches!(*keyword, "with" | "range").then_some(("", dot)));
-            self.follow(body, scope)?;
+            if matches!(*keyword, "with" | "range") {
+                scope.push(("", dot));
+            }
+            self.trace_nodes(body, scope)?;
             scope.truncate(with_head);
         }
         scope.truncate(outside);
@@ -145,9 +151,9 @@ impl<'a> Trace<'a> {
             {
                 widen(scope, variable, &meaning);
             }
-            result = Some(self.count(meaning)?);
+            result = Some(self.charge_work(meaning)?);
         }
-        let result = self.below(result.unwrap_or_default(), is_loop.then_some(ANY))?;
+        let result = self.select_fields(result.unwrap_or_default(), is_loop.then_some(ANY))?;
         match pipeline.variables.split_last() {
             Some((last, keys)) if pipeline.declares => {
                 scope.extend(keys.iter().map(|key| (*key, Meaning::default())).chain([(*last, result.clone())]));
@@ -165,35 +171,40 @@ impl<'a> Trace<'a> {
                 self.nesting += 1;
                 let inner = self.evaluate(pipeline, scope, false)?;
                 self.nesting -= 1;
-                self.below(inner, [*fields])
+                self.select_fields(inner, [*fields])
             }
             Term::Word(word) => {
                 let (variable, fields) = word.split_once('.').unwrap_or((word, ""));
                 let found = scope.iter().rfind(|(name, _)| *name == variable);
-                self.below(found.map(|(_, meaning)| meaning.clone()).unwrap_or_default(), [fields])
+                self.select_fields(found.map(|(_, meaning)| meaning.clone()).unwrap_or_default(), [fields])
             }
         }
     }
 
     /// Looks up these names in `meaning`, one within the other. Each name may have several segments.
-    fn below(&mut self, mut meaning: Meaning<'a>, names: impl IntoIterator<Item = &'a str>) -> Option<Meaning<'a>> {
+    fn select_fields(
+        &mut self,
+        mut meaning: Meaning<'a>,
+        names: impl IntoIterator<Item = &'a str>,
+    ) -> Option<Meaning<'a>> {
         for name in names.into_iter().flat_map(|names| names.split('.')).filter(|name| !name.is_empty()) {
-            let step = |(place, mut value): (Path, Path)| match place.split_first() {
+            let step = |(location, mut value): (Path, Path)| match location.split_first() {
                 Some((first, rest)) => (first == name || first == ANY || name == ANY).then(|| (rest.to_vec(), value)),
                 None => {
                     value.push(name.to_owned());
                     self.reads.named.insert(value.clone());
-                    Some((place, value))
+                    Some((location, value))
                 }
             };
             let values = meaning.values.into_iter().filter_map(step).collect();
-            meaning = self.count(Meaning { values, text: None })?;
+            meaning = self.charge_work(Meaning { values, text: None })?;
         }
-        self.count(meaning)
+        self.charge_work(meaning)
     }
 
-    fn count(&mut self, meaning: Meaning<'a>) -> Option<Meaning<'a>> {
-        self.work += meaning.values.iter().map(|(place, value)| place.len() + value.len()).sum::<usize>() + 1;
+    /// Adds the size of `meaning` to the work done, and passes it through. Returns `None` once the work limit is reached.
+    fn charge_work(&mut self, meaning: Meaning<'a>) -> Option<Meaning<'a>> {
+        self.work += meaning.values.iter().map(|(location, value)| location.len() + value.len()).sum::<usize>() + 1;
         (self.work < MAX_WORK).then_some(meaning)
     }
 
@@ -204,10 +215,10 @@ impl<'a> Trace<'a> {
             ("list", _) => return Some(Meaning::any_of(arguments.to_vec()).under(ANY)),
             ("set", [map, pair @ ..]) => return Some(Meaning::any_of(entry(pair).into_iter().chain([map.clone()]))),
             ("index" | "get", [map, names @ ..]) | ("dig", [names @ .., _, map]) => {
-                return self.below(map.clone(), names.iter().map(Meaning::as_name));
+                return self.select_fields(map.clone(), names.iter().map(Meaning::as_name));
             }
             _ if PASS_ON.contains(&function) => return Some(Meaning::any_of(arguments.to_vec())),
-            ("hasKey", [map, name]) => drop(self.below(map.clone(), name.text)?),
+            ("hasKey", [map, name]) => drop(self.select_fields(map.clone(), name.text)?),
             ("include" | "template", [name, argument]) => self.include(name.as_name(), argument)?,
             // The second argument is the whole chart, for a template that the user wrote.
             ("tpl", [text, _]) => self.use_whole(std::slice::from_ref(text)),
@@ -221,7 +232,7 @@ impl<'a> Trace<'a> {
         match self.defined.get(name).copied().filter(|_| !self.calls.contains(&name)) {
             Some(nodes) => {
                 self.calls.push(name);
-                self.follow(nodes, &mut vec![("", argument.clone()), ("$", argument.clone())])?;
+                self.trace_nodes(nodes, &mut vec![("", argument.clone()), ("$", argument.clone())])?;
                 self.calls.pop();
             }
             // A computed name refers to a file, for example to compute a checksum. Every file is traced anyway.
@@ -231,6 +242,7 @@ impl<'a> Trace<'a> {
         Some(())
     }
 
+    /// Records that the chart reads these values together with everything nested in them.
     fn use_whole(&mut self, meanings: &[Meaning<'a>]) {
         self.reads.whole.extend(meanings.iter().flat_map(|it| &it.values).map(|(_, value)| value.clone()));
     }

@@ -17,7 +17,7 @@ const PASS_MINUTES: u8 = 15;
 /// `belay.timer` starts a reconciliation every quarter of an hour.
 pub const PASS_PERIOD: Span = Span::seconds(PASS_MINUTES as u64 * 60);
 /// The minimum time between the starts of two hops or attempts, if there is no maintenance window.
-const REST: Span = Span::seconds(24 * 60 * 60);
+const MIN_TIME_BETWEEN_RUNS: Span = Span::seconds(24 * 60 * 60);
 
 /// When a policy allows upgrades.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,7 +61,7 @@ pub enum Decision {
 impl Schedule {
     #[must_use]
     pub fn may_start(&self, candidate: &Candidate, now: Timestamp) -> Decision {
-        let waits = self.waits_of(candidate, now);
+        let waits = self.expiring_obstacles(candidate, now);
         let earliest = waits.iter().map(|(until, _)| *until).fold(now, Ord::max);
         let mut obstacles: Vec<Obstacle> = waits.into_iter().map(|(_, obstacle)| obstacle).collect();
         obstacles.extend(self.freeze_at(now).cloned().map(Obstacle::Frozen));
@@ -70,12 +70,14 @@ impl Schedule {
         if obstacles.is_empty() && self.window.is_some() && opening.is_none() {
             obstacles.push(Obstacle::OutsideWindow);
         }
-        obstacles.extend(candidate.lacks_approval.then_some(Obstacle::NotApproved));
+        if candidate.lacks_approval {
+            obstacles.push(Obstacle::NotApproved);
+        }
         if obstacles.is_empty() {
             let freezes = self.freezes.iter().map(|freeze| self.time_of(freeze).start).filter(|start| *start > now);
             return Decision::Go { until: freezes.chain(opening.map(|open| open.end)).min() };
         }
-        let next = self.first_free_pass(earliest, &mut obstacles);
+        let next = self.next_allowed_reconciliation(earliest, &mut obstacles);
         Decision::Wait { obstacles, next }
     }
 
@@ -87,7 +89,7 @@ impl Schedule {
     }
 
     /// The obstacles that expire and do not recur, each with its end time.
-    fn waits_of(&self, candidate: &Candidate, now: Timestamp) -> Vec<(Timestamp, Obstacle)> {
+    fn expiring_obstacles(&self, candidate: &Candidate, now: Timestamp) -> Vec<(Timestamp, Obstacle)> {
         let after = |at: Timestamp, span: Span| at.checked_add(span.duration()).unwrap_or(Timestamp::MAX);
         let too_young = (self.minimum_age > Span::ZERO).then(|| {
             let age = Span::seconds(now.duration_since(candidate.first_seen).as_secs().try_into().unwrap_or(0));
@@ -95,21 +97,23 @@ impl Schedule {
             (after(candidate.first_seen, self.minimum_age), obstacle)
         });
         let paused = candidate.paused_until.map(|until| (until, Obstacle::Paused { until: self.local_time(until) }));
-        let rests = candidate.last_start.and_then(|start| match self.window {
+        let after_last_run = candidate.last_start.and_then(|start| match self.window {
             Some(_) => self.opening_at(start).map(|open| (open.end, Obstacle::RanInThisWindow)),
-            None => Some((after(start, REST), Obstacle::RanWithinADay)),
+            None => Some((after(start, MIN_TIME_BETWEEN_RUNS), Obstacle::RanWithinADay)),
         });
-        [too_young, paused, rests].into_iter().flatten().filter(|(until, _)| now < *until).collect()
+        [too_young, paused, after_last_run].into_iter().flatten().filter(|(until, _)| now < *until).collect()
     }
 
     /// Returns the first reconciliation from `at` on that is inside the window and outside all freezes. Adds the freezes that it
     /// skips to `obstacles`.
-    fn first_free_pass(&self, mut at: Timestamp, obstacles: &mut Vec<Obstacle>) -> Option<Timestamp> {
+    fn next_allowed_reconciliation(&self, mut at: Timestamp, obstacles: &mut Vec<Obstacle>) -> Option<Timestamp> {
         let to_next_pass =
             TimestampRound::new().smallest(Unit::Minute).increment(PASS_MINUTES.into()).mode(RoundMode::Ceil);
         loop {
             at = at.round(to_next_pass).ok()?;
-            if let Some(window) = self.window.as_ref().filter(|_| self.opening_at(at).is_none()) {
+            if let Some(window) = &self.window
+                && self.opening_at(at).is_none()
+            {
                 at = window.next_opening(at, &self.zone)?.start;
                 continue;
             }
@@ -122,6 +126,7 @@ impl Schedule {
         }
     }
 
+    /// Returns the start and end of the maintenance window that is open at `at`. `None` if it is closed, or if there is no window.
     fn opening_at(&self, at: Timestamp) -> Option<Range<Timestamp>> {
         self.window.as_ref()?.next_opening(at, &self.zone).filter(|open| open.contains(&at))
     }

@@ -1,3 +1,6 @@
+//! Parses a YAML file of K3s into its top-level keys, with their line numbers. It imitates K3s' YAML library, so that it rejects
+//! the files with which K3s does not start.
+
 use std::collections::BTreeMap;
 
 use granit_parser::{Event, Options, Parser, ScalarStyle, StrInput};

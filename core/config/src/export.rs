@@ -102,10 +102,10 @@ impl Export {
 
     /// Adds the lines of an environment file that set no variable. They may be the rest of a value in quotes.
     pub fn add_environment_file(&mut self, path: &str, text: &str) {
-        let is_rest = |line: &&str| !line.is_empty() && !line.starts_with(['#', ';']) && !line.contains('=');
-        let rest: Vec<&str> = text.lines().map(str::trim).filter(is_rest).collect();
-        if !rest.is_empty() {
-            self.add(Place::plain("not-parsed", path), None, &rest.join("\n"));
+        let is_unparsed = |line: &&str| !line.is_empty() && !line.starts_with(['#', ';']) && !line.contains('=');
+        let unparsed_lines: Vec<&str> = text.lines().map(str::trim).filter(is_unparsed).collect();
+        if !unparsed_lines.is_empty() {
+            self.add(Place::plain("not-parsed", path), None, &unparsed_lines.join("\n"));
         }
     }
 
@@ -115,6 +115,7 @@ impl Export {
         self.add_digest(Place::plain("manifests", path), content.as_ref().map_or(bytes, String::as_bytes));
     }
 
+    /// Adds the value in clear text if its name may be shown and it has the expected shape. Otherwise adds its digest.
     fn add(&mut self, place: Place<'_>, shape: Option<Shape>, value: &str) {
         if shape.is_some_and(|shape| place.is_plain && shape.fits(value)) {
             self.push(place, value.to_owned());

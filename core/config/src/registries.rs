@@ -26,18 +26,21 @@ const FILE: Shape = Fields(&[("mirrors", Map(&MIRROR)), ("configs", Map(&CONFIG)
 #[must_use]
 pub fn refusal_of_registries(text: &str) -> Option<String> {
     match merged_entries(text) {
-        Ok(entries) => misfit(&Value::Map(entries.into_iter().map(|it| (it.key, it.value)).collect()), &FILE, ""),
+        Ok(entries) => shape_error(&Value::Map(entries.into_iter().map(|it| (it.key, it.value)).collect()), &FILE, ""),
         Err(why) => Some(why.to_string()),
     }
 }
 
-fn misfit(value: &Value, shape: &Shape, path: &str) -> Option<String> {
+/// Describes the first part of `value` that does not have the expected shape. `path` is the location of `value` in the file.
+fn shape_error(value: &Value, shape: &Shape, path: &str) -> Option<String> {
     let expected = match (shape, value) {
         (_, Value::Null) | (Switch, Value::Bool(_)) => return None,
         (Text, Value::List(_) | Value::Map(_)) => "a string; put it in quotes",
         (Text, _) => return None,
         (Switch, _) => "true or false, without quotes",
-        (ListOfTexts, Value::List(all)) => return all.iter().find_map(|it| misfit(it, &Text, &format!("{path}[]"))),
+        (ListOfTexts, Value::List(all)) => {
+            return all.iter().find_map(|it| shape_error(it, &Text, &format!("{path}[]")));
+        }
         (ListOfTexts, _) => "a list; put [ ] around it",
         (Map(_) | Fields(_), Value::Map(entries)) => {
             return entries.iter().find_map(|(key, value)| {
@@ -47,7 +50,8 @@ fn misfit(value: &Value, shape: &Shape, path: &str) -> Option<String> {
                     Map(inner) => Some(*inner),
                     _ => None,
                 };
-                misfit(key, &Text, &format!("{path}.KEY")).or_else(|| misfit(value, inner?, &format!("{path}.{name}")))
+                shape_error(key, &Text, &format!("{path}.KEY"))
+                    .or_else(|| shape_error(value, inner?, &format!("{path}.{name}")))
             });
         }
         (Map(_) | Fields(_), _) => "lines of the form `key: value`",

@@ -61,15 +61,25 @@ fn is_secret_name(name: &str) -> bool {
     ["secret", "password", "token", "passphrase"].iter().any(|end| name.ends_with(end))
 }
 
+/// Returns the full name of the flag if [`masked_argv`] must inspect its value.
+fn flag_that_may_hold_secret(name: &str) -> Option<&'static str> {
+    match name {
+        "t" => Some("token"),
+        "datastore-endpoint" => Some("datastore-endpoint"),
+        _ => SECRET.into_iter().chain(COMPONENTS).find(|&flag| flag == name),
+    }
+}
+
 /// The arguments of a command, with the values of secret flags masked.
 #[must_use]
 pub fn masked_argv(argv: &[String]) -> Vec<String> {
     let mut shown: Vec<String> = Vec::new();
-    // The flag whose value comes next, and whether the word before was a secret.
-    let (mut next, mut after_secret) = (None, false);
+    // The flag whose value is the next word.
+    let mut pending_flag = None;
+    let mut after_secret = false;
     for word in argv {
         let is_flag = word.starts_with('-');
-        if let Some(key) = next.take() {
+        if let Some(key) = pending_flag.take() {
             let hidden = masked(key, word);
             after_secret = hidden != *word;
             shown.push(hidden);
@@ -82,9 +92,7 @@ pub fn masked_argv(argv: &[String]) -> Vec<String> {
         after_secret = false;
         let flag = word.trim_start_matches('-');
         let (name, value) = flag.split_once('=').map_or((flag, None), |(name, value)| (name, Some(value)));
-        let key = SECRET.into_iter().find(|&secret| secret == name || (name == "t" && secret == "token"));
-        let key = key.or((name == "datastore-endpoint").then_some("datastore-endpoint"));
-        let key = key.or(COMPONENTS.into_iter().find(|&arguments| arguments == name)).filter(|_| is_flag);
+        let key = if is_flag { flag_that_may_hold_secret(name) } else { None };
         match (key, value) {
             (Some(key), Some(value)) => {
                 let hidden = masked(key, value);
@@ -92,7 +100,7 @@ pub fn masked_argv(argv: &[String]) -> Vec<String> {
                 shown.push(format!("--{name}={hidden}"));
             }
             (Some(key), None) => {
-                next = Some(key);
+                pending_flag = Some(key);
                 shown.push(word.clone());
             }
             (None, _) => shown.push(word.clone()),

@@ -40,46 +40,48 @@ impl Templated {
     /// Reads a Helm template, or another template that uses `{{`.
     #[must_use]
     pub fn read(text: &str) -> Self {
-        let mut read = Self::default();
+        let mut template = Self::default();
         let mut document = Document::default();
-        let mut last = "";
+        let mut previous_line = "";
         for (number, line) in (1_u32..).zip(text.lines()) {
             if line.starts_with("---") {
-                read.add_objects_of(&std::mem::take(&mut document));
-                last = "";
+                template.add_objects_of(&std::mem::take(&mut document));
+                previous_line = "";
                 continue;
             }
             let trimmed = line.trim();
             // The object's own keys are not indented, except directly below an action that chooses between them.
-            let is_own_key = line.trim_start().len() == line.len() || last.starts_with("{{");
-            if let Some(value) = trimmed.strip_prefix("apiVersion:").filter(|_| is_own_key) {
+            let is_top_level_key = line.trim_start().len() == line.len() || previous_line.starts_with("{{");
+            if is_top_level_key && let Some(value) = trimmed.strip_prefix("apiVersion:") {
                 match literal(value) {
                     Some(version) if document.versions.len() < MAX_CHOICES => document.versions.push((number, version)),
                     Some(_) => {}
-                    None => read.computed.push(number),
+                    None => template.computed.push(number),
                 }
-            } else if let Some(value) = trimmed.strip_prefix("kind:").filter(|_| is_own_key) {
+            } else if is_top_level_key && let Some(value) = trimmed.strip_prefix("kind:") {
                 match literal(value) {
                     Some(kind) if document.kinds.len() < MAX_CHOICES => document.kinds.push(kind),
                     Some(_) => {}
-                    None => read.computed.push(number),
+                    None => template.computed.push(number),
                 }
             } else if line.starts_with("metadata:") {
                 document.in_metadata = true;
-            } else if let Some(value) = line.strip_prefix("  name:").filter(|_| document.in_metadata) {
+            } else if document.in_metadata
+                && let Some(value) = line.strip_prefix("  name:")
+            {
                 document.in_metadata = false;
                 document.name = literal(value).unwrap_or_default();
             } else {
                 document.add_nested(trimmed.trim_start_matches(['-', ' ']));
             }
             if !trimmed.is_empty() && !trimmed.starts_with('#') {
-                last = trimmed;
+                previous_line = trimmed;
             }
         }
-        read.add_objects_of(&document);
-        read.objects.sort_unstable();
-        read.objects.dedup();
-        read
+        template.add_objects_of(&document);
+        template.objects.sort_unstable();
+        template.objects.dedup();
+        template
     }
 
     fn add_objects_of(&mut self, document: &Document) {

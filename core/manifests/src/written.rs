@@ -89,7 +89,7 @@ enum Role {
 
 /// A mapping or a sequence whose end has not been read yet.
 #[derive(Debug)]
-struct Open {
+struct OpenCollection {
     role: Role,
     is_mapping: bool,
     /// In a mapping, the key whose value comes next.
@@ -107,7 +107,7 @@ struct Open {
 
 #[derive(Debug, Default)]
 struct Walk {
-    open: Vec<Open>,
+    open: Vec<OpenCollection>,
     /// Texts that have a YAML anchor, for the aliases that refer to them.
     anchors: BTreeMap<usize, String>,
     found: Vec<Written>,
@@ -153,7 +153,7 @@ impl Walk {
                 _ => Role::Other,
             },
         };
-        self.open.push(Open {
+        self.open.push(OpenCollection {
             role,
             is_mapping,
             key: None,
@@ -192,31 +192,31 @@ impl Walk {
     }
 
     fn end(&mut self) {
-        let Some(mut done) = self.open.pop() else { return };
+        let Some(mut closed) = self.open.pop() else { return };
         if let Some(parent) = self.open.last_mut() {
             // The mapping or sequence that ended was the value of the parent's last key. Without such a key it is a key
             // itself, which YAML allows.
             if parent.is_mapping && parent.key.take().is_none() {
                 parent.key = Some(String::new());
             }
-            if done.role != Role::Object {
-                parent.has_chart_source |= done.has_chart_source;
-                parent.images.append(&mut done.images);
-                parent.version_label = parent.version_label.take().or(done.version_label.take());
+            if closed.role != Role::Object {
+                parent.has_chart_source |= closed.has_chart_source;
+                parent.images.append(&mut closed.images);
+                parent.version_label = parent.version_label.take().or(closed.version_label.take());
             }
-            if done.role == Role::Metadata {
-                parent.name = done.name;
-                parent.namespace = done.namespace;
+            if closed.role == Role::Metadata {
+                parent.name = closed.name;
+                parent.namespace = closed.namespace;
                 return;
             }
         }
-        let is_list = done.has_items && done.kind.ends_with("List");
-        if done.role == Role::Object && !is_list && !done.api_version.is_empty() && !done.kind.is_empty() {
-            let name = match (done.namespace.as_str(), done.name.as_str()) {
+        let is_list = closed.has_items && closed.kind.ends_with("List");
+        if closed.role == Role::Object && !is_list && !closed.api_version.is_empty() && !closed.kind.is_empty() {
+            let name = match (closed.namespace.as_str(), closed.name.as_str()) {
                 ("", name) | (_, name @ "") => name.to_owned(),
                 (namespace, name) => format!("{namespace}/{name}"),
             };
-            let Open { line, api_version, kind, has_chart_source, images, version_label, .. } = done;
+            let OpenCollection { line, api_version, kind, has_chart_source, images, version_label, .. } = closed;
             self.found.push(Written { line, api_version, kind, name, has_chart_source, images, version_label });
         }
     }

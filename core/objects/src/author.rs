@@ -27,14 +27,18 @@ impl Object<'_> {
     #[must_use]
     pub fn author(&self) -> Option<Author> {
         let meta = self.meta();
-        // The provisioner names the canary volume, so it is identified by its claim.
-        let claim =
-            self.body().at(&[Field(2, "spec"), Field(4, "claimRef")]).filter(|_| self.kind == "PersistentVolume");
-        let of_claim = |field| Some(claim?.get(field)?.raw());
-        let place =
-            of_claim(Field(2, "namespace")).zip(of_claim(Field(3, "name"))).unwrap_or((meta.namespace, meta.name));
-        let is_of_belay = place.0 == b"kube-system"
-            && (place.1.starts_with(b"belay-") || meta.label("app.kubernetes.io/managed-by") == Some(b"belay"));
+        // The volume that Belay creates for a health check gets its name from the provisioner, so it is identified by its claim.
+        let claim = if self.kind == "PersistentVolume" {
+            self.body().at(&[Field(2, "spec"), Field(4, "claimRef")])
+        } else {
+            None
+        };
+        let claim_field = |field| Some(claim?.get(field)?.raw());
+        let (namespace, name) = claim_field(Field(2, "namespace"))
+            .zip(claim_field(Field(3, "name")))
+            .unwrap_or((meta.namespace, meta.name));
+        let is_of_belay = namespace == b"kube-system"
+            && (name.starts_with(b"belay-") || meta.label("app.kubernetes.io/managed-by") == Some(b"belay"));
         let is_applied =
             meta.label(APPLIED_BY_K3S).is_some() && self.annotation("objectset.rio.cattle.io/owner-gvk").is_some();
         if meta.owner.is_some() || is_applied || self.is_of_packaged_chart() || is_of_belay || self.kind == "Node" {

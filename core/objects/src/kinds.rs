@@ -91,12 +91,12 @@ fn pod(tally: &mut Tally, body: Value<'_>, meta: &Meta<'_>) {
     // The kubelet recreates the mirror pod of a static pod.
     let is_mirror = || meta.is_annotated("kubernetes.io/config.mirror");
     let lossy = |raw: &[u8]| String::from_utf8_lossy(raw).into_owned();
-    let place = || (lossy(meta.namespace), lossy(meta.name), text(spec.get(Field(10, "nodeName"))));
+    let pod_identity = || (lossy(meta.namespace), lossy(meta.name), text(spec.get(Field(10, "nodeName"))));
     if let Some(gone_by_unix) = meta.gone_by {
-        let (namespace, name, node) = place();
+        let (namespace, name, node) = pod_identity();
         tally.lists.terminating_pods.add(TerminatingPod { namespace, name, node, gone_by_unix });
     } else if meta.owner.is_none() && !is_mirror() {
-        let (namespace, name, node) = place();
+        let (namespace, name, node) = pod_identity();
         tally.lists.bare_pods.add(PlacedPod { namespace, name, node });
         selectors::of_pod(tally, spec, &|| owner(meta));
     }
@@ -190,8 +190,8 @@ fn budget(tally: &mut Tally, body: Value<'_>, meta: &Meta<'_>) {
     if expected == 0 || unsigned(status(Field(3, "disruptionsAllowed"))) > 0 {
         return;
     }
-    let asked = [Field(1, "minAvailable"), Field(3, "maxUnavailable")];
-    let asks = asked.into_iter().find_map(|field| {
+    let limit_fields = [Field(1, "minAvailable"), Field(3, "maxUnavailable")];
+    let asks = limit_fields.into_iter().find_map(|field| {
         let value = body.at(&[SPEC, field])?;
         Some(format!("{} {}", field.1, value.number_or_text()))
     });
@@ -246,9 +246,9 @@ fn webhooks(tally: &mut Tally, object: &Object<'_>, meta: &Meta<'_>) {
 }
 
 fn matches_pods(rule: Value<'_>) -> bool {
-    let lists =
+    let lists_any =
         |field: Field, names: &[&str]| rule.all(field).any(|it| names.iter().any(|name| it.raw() == name.as_bytes()));
-    lists(Field(1, "apiGroups"), &["", "*"]) && lists(Field(3, "resources"), &["pods", "*", "*/*"])
+    lists_any(Field(1, "apiGroups"), &["", "*"]) && lists_any(Field(3, "resources"), &["pods", "*", "*/*"])
 }
 
 fn definition(tally: &mut Tally, body: Value<'_>, meta: &Meta<'_>) {

@@ -100,10 +100,10 @@ impl<'a> Meta<'a> {
         self.managers.iter()
     }
 
-    /// Calls `told` with the API version and kind that were last passed to `kubectl apply`.
-    pub fn last_applied(&self, told: impl FnOnce(&[u8], &[u8])) {
+    /// Calls `visit` with the API version and kind that were last passed to `kubectl apply`.
+    pub fn last_applied(&self, visit: impl FnOnce(&[u8], &[u8])) {
         if let Ok(TypeMeta { api_version, kind }) = serde_json::from_slice(&self.annotations.last_applied) {
-            told(api_version.as_bytes(), kind.as_bytes());
+            visit(api_version.as_bytes(), kind.as_bytes());
         }
     }
 

@@ -6,7 +6,7 @@ use std::hash::{BuildHasherDefault, DefaultHasher, Hasher};
 /// It stores a 128-bit hash of each key instead of the key itself. With a million keys, the probability of a collision is 1 in 10^26.
 #[derive(Debug, Default)]
 pub struct Newest {
-    seen: HashSet<u128, BuildHasherDefault<Taken>>,
+    seen: HashSet<u128, BuildHasherDefault<IdentityHasher>>,
 }
 
 impl Newest {
@@ -22,9 +22,9 @@ impl Newest {
 
 /// A hasher that passes its input through, because the input is already a hash.
 #[derive(Debug, Default)]
-struct Taken(u64);
+struct IdentityHasher(u64);
 
-impl Hasher for Taken {
+impl Hasher for IdentityHasher {
     fn finish(&self) -> u64 {
         self.0
     }

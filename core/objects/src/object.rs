@@ -12,7 +12,7 @@ const MAX_NAME_BYTES: usize = 512;
 
 /// The maximum size of a JSON object, in bytes. The API server accepts 3 MiB per request, and a larger object could take several times
 /// its size in memory.
-const LARGEST: usize = 4 * 1024 * 1024;
+const MAX_JSON_BYTES: usize = 4 * 1024 * 1024;
 
 /// An object as the datastore stores it.
 #[derive(Clone, Debug)]
@@ -62,7 +62,7 @@ impl<'a> Object<'a> {
     }
 
     fn json(value: &'a [u8]) -> Option<Self> {
-        let text = std::str::from_utf8(value).ok().filter(|text| text.len() <= LARGEST)?;
+        let text = std::str::from_utf8(value).ok().filter(|text| text.len() <= MAX_JSON_BYTES)?;
         // An object with malformed metadata is still an object.
         let bare = |TypeMeta { api_version, kind }| Written { api_version, kind, metadata: Meta::default() };
         let written = serde_json::from_str(text).or_else(|_| serde_json::from_str(text).map(bare));

@@ -54,16 +54,16 @@ pub(crate) struct Content {
     pub chart: Option<ReleaseChart>,
 }
 
-/// `None` if the record cannot be read. `taken` is the unpacked size of all records so far.
-pub(crate) fn content(record: &[u8], taken: &mut usize) -> Option<Content> {
-    if record.len() > MAX_RECORD_BYTES || *taken > MAX_TOTAL_DECOMPRESSED_BYTES {
+/// `None` if the record cannot be read. `total_decompressed` is the size of all records so far, and this record is added to it.
+pub(crate) fn content(record: &[u8], total_decompressed: &mut usize) -> Option<Content> {
+    if record.len() > MAX_RECORD_BYTES || *total_decompressed > MAX_TOTAL_DECOMPRESSED_BYTES {
         return None;
     }
     let packed = STANDARD.decode(record.trim_ascii()).ok()?;
     // Records from early versions of Helm 3 are not compressed.
     let json = if packed.starts_with(b"{") { Some(packed) } else { gunzip(&packed, MAX_DECOMPRESSED_BYTES) };
     // A record that could not be decompressed counts with the maximum size.
-    *taken += json.as_ref().map_or(MAX_DECOMPRESSED_BYTES, Vec::len);
+    *total_decompressed += json.as_ref().map_or(MAX_DECOMPRESSED_BYTES, Vec::len);
     let json = json?;
     let record: Record<'_> = serde_json::from_slice(&json).ok()?;
     let mut apis = named_apis(&record.manifest);
@@ -86,11 +86,11 @@ fn bounded(text: Option<String>) -> String {
     if text.len() > MAX_TEXT { text.chars().take(MAX_TEXT).chain(['…']).collect() } else { text }
 }
 
-/// Unpacks a gzip file. `None` if it is not one, or if its content is larger than `most`.
-fn gunzip(gzip: &[u8], most: usize) -> Option<Vec<u8>> {
-    let mut whole = Vec::new();
-    GzDecoder::new(gzip).take(most as u64 + 1).read_to_end(&mut whole).ok()?;
-    (whole.len() <= most).then_some(whole)
+/// Unpacks a gzip file. `None` if it is not one, or if its content is larger than `max_bytes`.
+fn gunzip(gzip: &[u8], max_bytes: usize) -> Option<Vec<u8>> {
+    let mut decompressed = Vec::new();
+    GzDecoder::new(gzip).take(max_bytes as u64 + 1).read_to_end(&mut decompressed).ok()?;
+    (decompressed.len() <= max_bytes).then_some(decompressed)
 }
 
 /// Returns `apiVersion kind` from the top-level keys of every document, sorted and without duplicates.

@@ -10,7 +10,7 @@ use crate::release::{self, Content};
 pub const HELM_RECORD: &str = "sh.helm.release.v1.";
 
 /// Helm gives up after five minutes by default. Until then a pending release is not stuck.
-const WORKS_FOR_SECONDS: u64 = 6 * 60;
+const STUCK_AFTER_SECONDS: u64 = 6 * 60;
 
 /// Keeps the names of the APIs in a record and the versions of its chart, and nothing else of its content.
 #[derive(Debug, Default)]
@@ -50,7 +50,9 @@ impl ReleaseTally {
     /// `now_unix` is when the records were read or copied.
     #[must_use]
     pub fn finish(mut self, now_unix: i64) -> HelmReleases {
-        let (mut pending, mut releases, mut charts) = (Vec::new(), Vec::new(), Vec::new());
+        let mut pending = Vec::new();
+        let mut releases = Vec::new();
+        let mut charts = Vec::new();
         let mut failed = Vec::new();
         let names: BTreeSet<(String, String)> = self.deployed.keys().chain(self.others.keys()).cloned().collect();
         for name in names {
@@ -63,9 +65,9 @@ impl ReleaseTally {
             };
             let (Revision { labels, created_unix, content }, deployed) = revisions;
             // Helm upgrades from the deployed revision, and not from a later one that has failed (`pkg/action/upgrade.go`).
-            let (revision, content) = match deployed.filter(|_| labels.status != "uninstalled") {
-                Some(deployed) => (deployed.labels.revision, deployed.content),
-                None => (labels.revision, content),
+            let (revision, content) = match deployed {
+                Some(deployed) if labels.status != "uninstalled" => (deployed.labels.revision, deployed.content),
+                _ => (labels.revision, content),
             };
             let (apis, chart) = content.map(|content| (content.apis, content.chart)).unzip();
             if let Some(chart) = chart.flatten() {
@@ -75,7 +77,7 @@ impl ReleaseTally {
                 let (namespace, name) = (labels.namespace.clone(), labels.name.clone());
                 releases.push(ReleaseApis { namespace, name, revision, apis });
             }
-            let is_old = created_unix.is_none_or(|created| now_unix.abs_diff(created) >= WORKS_FOR_SECONDS);
+            let is_old = created_unix.is_none_or(|created| now_unix.abs_diff(created) >= STUCK_AFTER_SECONDS);
             let is_pending = labels.status.starts_with("pending-");
             // A job marks a pending release as failed before it retries. An upgrade may start a second job just then.
             let has_failed = if is_pending { is_old } else { HelmRelease::counts_as_failed(&labels.status) };

@@ -11,10 +11,10 @@ const TERMS: Field = Field(1, "nodeSelectorTerms");
 const OPERATOR: Field = Field(2, "operator");
 
 /// Records the labels under `kubernetes.io` that a pod requires on its node.
-pub(crate) fn of_pod(tally: &mut Tally, spec: Value<'_>, who: &dyn Fn() -> String) {
+pub(crate) fn of_pod(tally: &mut Tally, spec: Value<'_>, object_name: &dyn Fn() -> String) {
     let mut select = |label: &[u8]| {
         if let Some(label) = std::str::from_utf8(label).ok().filter(|label| label.contains("kubernetes.io/")) {
-            tally.select(label, who);
+            tally.select(label, object_name);
         }
     };
     spec.pairs(Field(7, "nodeSelector"), |label, _| select(label));
@@ -40,11 +40,17 @@ fn labels_of_term(term: Value<'_>) -> Vec<&[u8]> {
 pub(crate) fn of_custom_object(tally: &mut Tally, object: &Object<'_>, meta: &Meta<'_>) {
     let Value::Json(json) = object.body() else { return };
     if json.contains(ROLE) {
-        roles(tally, object.body(), (0, false), &|| format!("{} {}", object.kind, title(meta)));
+        record_selected_roles(tally, object.body(), 0, false, &|| format!("{} {}", object.kind, title(meta)));
     }
 }
 
-fn roles(tally: &mut Tally, object: Value<'_>, (depth, is_in_selector): (u32, bool), who: &dyn Fn() -> String) {
+fn record_selected_roles(
+    tally: &mut Tally,
+    object: Value<'_>,
+    depth: u32,
+    is_in_selector: bool,
+    object_name: &dyn Fn() -> String,
+) {
     let excludes = object.get(OPERATOR).is_some_and(|it| matches!(it.raw(), b"DoesNotExist" | b"NotIn"));
     if excludes || object.all(TERMS).count() > 1 {
         return;
@@ -55,18 +61,24 @@ fn roles(tally: &mut Tally, object: Value<'_>, (depth, is_in_selector): (u32, bo
             continue;
         }
         let is_selector = is_in_selector || name.to_ascii_lowercase().contains("selector");
-        for label in [role_in(&name), role_in(&value.text())].into_iter().flatten().filter(|_| is_selector) {
-            tally.select(&label, who);
+        if is_selector {
+            for label in [role_in(&name), role_in(&value.text())].into_iter().flatten() {
+                tally.select(&label, object_name);
+            }
         }
         if depth < 32 {
-            roles(tally, value, (depth + 1, is_selector), who);
+            record_selected_roles(tally, value, depth + 1, is_selector, object_name);
         }
     }
 }
 
 /// The string may be an expression, such as Calico's `has(node-role.kubernetes.io/master)`.
 fn role_in(text: &str) -> Option<String> {
-    let (_, after) = text.split_once(ROLE).filter(|_| !text.contains(['!', '|']))?;
+    // With a negation or an alternative, the expression may not require the role.
+    if text.contains(['!', '|']) {
+        return None;
+    }
+    let (_, after) = text.split_once(ROLE)?;
     let end = after.find(|c: char| !c.is_ascii_alphanumeric() && c != '-').unwrap_or(after.len());
     after.get(..end).filter(|role| !role.is_empty()).map(|role| format!("{ROLE}{role}"))
 }

@@ -1,3 +1,5 @@
+//! Builds the inventory of a cluster: counts of its objects by kind and API version, and the details that the preflight rules need.
+
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -88,10 +90,10 @@ impl Note {
     }
 }
 
-/// Returns the note with this name, and creates it if needed. Returns `None` if it is new and there are already `most` notes.
-pub(crate) fn note<'a>(notes: &'a mut Notes, name: &[u8], most: usize) -> Option<&'a mut Note> {
+/// Returns the note with this name, and creates it if needed. Returns `None` if it is new and there are already `limit` notes.
+pub(crate) fn note<'a>(notes: &'a mut Notes, name: &[u8], limit: usize) -> Option<&'a mut Note> {
     if !notes.contains_key(name) {
-        if notes.len() >= most {
+        if notes.len() >= limit {
             return None;
         }
         notes.insert(name.to_vec(), Note::default());

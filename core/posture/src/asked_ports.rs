@@ -1,3 +1,5 @@
+//! Determines which ports the user's configuration opens, so that they do not count as a regression of the new release.
+
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -31,13 +33,14 @@ pub fn asked_ports(carrier: &str, name: &str, value: &str) -> BTreeSet<u16> {
             || host.starts_with("[::1]")
             || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
     };
-    let (lower, mut ports) = (name.to_ascii_lowercase(), BTreeSet::new());
+    let lowercase_name = name.to_ascii_lowercase();
+    let mut ports = BTreeSet::new();
     for value in value.split(',').map(str::trim).filter(|value| *value != "false" && !is_loopback(value)) {
-        let implied = IMPLIED.iter().filter(|implied| (implied.0, implied.1) == (carrier, name));
+        let implied = IMPLIED.iter().filter(|(option, setting, _)| *option == carrier && *setting == name);
         ports.extend(implied.flat_map(|(.., ports)| ports.iter().copied()));
-        if lower.ends_with("port") {
+        if lowercase_name.ends_with("port") {
             ports.extend(value.parse::<u16>().ok());
-        } else if lower.ends_with("address") || lower.starts_with("listen-") {
+        } else if lowercase_name.ends_with("address") || lowercase_name.starts_with("listen-") {
             ports.extend(value.rsplit_once(':').and_then(|(_, port)| port.trim_end_matches('/').parse::<u16>().ok()));
         }
     }

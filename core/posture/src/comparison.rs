@@ -1,3 +1,6 @@
+//! Compares the security settings of a node before and after an upgrade, and decides which regressions trigger a rollback. A
+//! "control" is one expectation from `controls.toml`, such as that anonymous authentication is off.
+
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -41,6 +44,7 @@ pub struct Change {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Effect {
+    /// The change fails the health check, and so triggers a rollback.
     GoesBack,
     Accepted,
     /// The user's configuration requests it. The old version would start with the same configuration, so a rollback would not help.
@@ -56,7 +60,8 @@ pub enum Effect {
 #[must_use]
 pub fn compare(before: &Reading, now: &Reading, accepted: &[String]) -> Comparison {
     let mut comparison = compare_services(before, now.services.as_ref(), accepted);
-    let (mut judged, mut differing) = (BTreeSet::new(), Vec::new());
+    let mut reported_keys = BTreeSet::new();
+    let mut neutral_changes = Vec::new();
     for control in controls().iter().filter(|control| !before.lacks(&control.reads) && !now.lacks(&control.reads)) {
         let (Some(old), Some(new)) = (before.values.get(&control.reads), now.values.get(&control.reads)) else {
             comparison.unknown.push(control.name.clone());
@@ -65,18 +70,24 @@ pub fn compare(before: &Reading, now: &Reading, accepted: &[String]) -> Comparis
         let values = format!("{}: {} → {}", control.reads, or_none(old), or_none(new));
         let change = |says| Change::shown(control.name.clone(), control.cis.clone(), says);
         if control.is_worse(old, new) {
-            comparison.worse.push(weigh(change(format!("{} ({values})", control.fails)), control, now, accepted));
-            judged.insert(&control.reads);
+            comparison.worse.push(with_effect(change(format!("{} ({values})", control.fails)), control, now, accepted));
+            reported_keys.insert(&control.reads);
         } else if control.is_met_by(new) && !control.is_met_by(old) {
             comparison.better.push(change(format!("{} ({values})", control.holds)));
-            judged.insert(&control.reads);
+            reported_keys.insert(&control.reads);
         } else {
             comparison.same += 1;
-            differing.extend((old != new).then(|| (&control.reads, Change { cis: None, ..change(values) })));
+            if old != new {
+                neutral_changes.push((&control.reads, Change { cis: None, ..change(values) }));
+            }
         }
     }
     // Several controls may read the same value. Its change is reported only once.
-    comparison.different.extend(differing.into_iter().filter(|(key, _)| judged.insert(key)).map(|(_, it)| it));
+    for (key, change) in neutral_changes {
+        if reported_keys.insert(key) {
+            comparison.different.push(change);
+        }
+    }
     compare_ports(before, now, accepted, &mut comparison);
     if !now.without.contains("kube-apiserver") {
         compare_admins(before, now, &mut comparison);
@@ -85,8 +96,10 @@ pub fn compare(before: &Reading, now: &Reading, accepted: &[String]) -> Comparis
     comparison
 }
 
-fn weigh(change: Change, control: &Control, now: &Reading, accepted: &[String]) -> Change {
-    if now.configured.get(&control.reads).is_some_and(|asked| !control.is_met_by(asked)) {
+/// Sets the effect of a regression. It triggers a rollback only if the control is part of the health check (`gate`), and the user
+/// has neither configured nor accepted it.
+fn with_effect(change: Change, control: &Control, now: &Reading, accepted: &[String]) -> Change {
+    if now.configured.get(&control.reads).is_some_and(|configured_value| !control.is_met_by(configured_value)) {
         Change { effect: Effect::Configured, ..change }
     } else if control.gate {
         change.for_gate(format!("{ACCEPT_PREFIX}{}", control.name), accepted)
@@ -115,6 +128,7 @@ impl Change {
         Self { control, cis, says, effect: Effect::Shown, accept: None }
     }
 
+    /// Makes this change trigger a rollback, unless `name` is among the names that the user has accepted.
     pub(crate) fn for_gate(self, name: String, accepted: &[String]) -> Self {
         let effect = if accepted.contains(&name) { Effect::Accepted } else { Effect::GoesBack };
         Self { effect, accept: Some(name), ..self }

@@ -30,10 +30,10 @@ impl Flags {
             let argument = argument.trim_start_matches('-');
             let (written, value) = argument.split_once('=').unwrap_or((argument, "true"));
             let name = written.trim_end_matches(['+', '-']).replace('_', "-");
-            let own = LISTS_OF_K3S.iter().find(|(list, _)| *list == name && written.ends_with(['+', '-']));
+            let k3s_default = LISTS_OF_K3S.iter().find(|(list, _)| *list == name && written.ends_with(['+', '-']));
             let values = flags.0.entry(name).or_default();
             if values.is_empty() {
-                values.extend(own.map(|(_, own)| (*own).to_owned()));
+                values.extend(k3s_default.map(|(_, k3s_default)| (*k3s_default).to_owned()));
             }
             values.push(value.to_owned());
         }

@@ -1,3 +1,5 @@
+//! The ports that K3s has open on a node, and how they differ after an upgrade.
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
@@ -11,7 +13,7 @@ use crate::{Change, Comparison, Effect, Reading};
 /// Kubernetes' default range for the ports of Services. kube-proxy may hold one a moment longer than its Service exists.
 const NODE_PORTS: RangeInclusive<u16> = 30000..=32767;
 /// The start of Linux's default range of ephemeral ports.
-const FIRST_RANDOM: u16 = 32768;
+const FIRST_EPHEMERAL_PORT: u16 = 32768;
 
 /// The non-loopback ports that K3s' own processes have open, and the information that explains why a port is open.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,19 +57,19 @@ impl Ports {
     }
 
     /// Describes the addresses on which each port is open.
-    fn places(&self) -> BTreeMap<Port, String> {
+    fn addresses_by_port(&self) -> BTreeMap<Port, String> {
         let mut addresses: BTreeMap<Port, Vec<IpAddr>> = BTreeMap::new();
         for open in self.open.iter().filter(|open| !NODE_PORTS.contains(&open.port)) {
             addresses.entry((open.protocol, open.port)).or_default().push(open.address);
         }
-        let place = |all: Vec<IpAddr>| match all.iter().any(IpAddr::is_unspecified) {
+        let describe = |all: Vec<IpAddr>| match all.iter().any(IpAddr::is_unspecified) {
             true => "all addresses".to_owned(),
             false => all.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(", "),
         };
-        addresses.into_iter().map(|(port, all)| (port, place(all))).collect()
+        addresses.into_iter().map(|(port, all)| (port, describe(all))).collect()
     }
 
-    fn may_be_random(&self, (_, port): Port) -> bool {
+    fn may_be_ephemeral(&self, (_, port): Port) -> bool {
         (self.random.0..=self.random.1).contains(&port)
     }
 }
@@ -87,26 +89,34 @@ pub(crate) fn compare_ports(before: &Reading, now: &Reading, accepted: &[String]
     let (Some(old), Some(new)) = (&before.ports, &now.ports) else {
         return comparison.unknown.push(ALL_PORTS.to_owned());
     };
-    let (old_places, new_places) = (old.places(), new.places());
-    if old_places == new_places {
+    let old_addresses = old.addresses_by_port();
+    let new_addresses = new.addresses_by_port();
+    if old_addresses == new_addresses {
         comparison.same += 1;
     }
-    let mut closed: Vec<Port> = old_places.keys().copied().filter(|port| !new_places.contains_key(port)).collect();
+    let mut closed: Vec<Port> =
+        old_addresses.keys().copied().filter(|port| !new_addresses.contains_key(port)).collect();
     // If the old kubelet had not opened its read-only port yet, it was about to.
     let read_only = before.values.get(key::READ_ONLY_PORT).and_then(|port| port.parse::<u16>().ok());
     // Start with the highest port, because fixed ports are low and must not be mistaken for an ephemeral port that has moved.
-    for (&port, place) in new_places.iter().rev() {
-        let (opened, number) = (format!("port {} is open on {place}", spelled(port)), port.1);
-        let moved = closed.iter().rposition(|gone| gone.0 == port.0 && old.may_be_random(*gone));
-        if let Some(earlier) = old_places.get(&port) {
-            let says = (earlier != place).then(|| format!("{opened}, previously on {earlier}"));
-            comparison.different.extend(says.map(|says| change(number, says)));
+    for (&port, addresses) in new_addresses.iter().rev() {
+        let (protocol, number) = port;
+        let opened = format!("port {} is open on {addresses}", format_port(port));
+        let closed_ephemeral_index = closed.iter().rposition(|&(closed_protocol, closed_number)| {
+            closed_protocol == protocol && old.may_be_ephemeral((closed_protocol, closed_number))
+        });
+        if let Some(earlier) = old_addresses.get(&port) {
+            if earlier != addresses {
+                comparison.different.push(change(number, format!("{opened}, previously on {earlier}")));
+            }
         } else if new.usual.contains(&number) || read_only == Some(number) {
             comparison.different.push(change(number, format!("{opened}, which is normal for this K3s version")));
         } else if new.configured.contains(&number) {
             comparison.worse.push(Change { effect: Effect::Configured, ..change(number, opened) });
-        } else if let Some(at) = moved.filter(|_| new.may_be_random(port)) {
-            let says = format!("{opened}, in place of {}, which the kernel chose", spelled(closed.remove(at)));
+        } else if new.may_be_ephemeral(port)
+            && let Some(at) = closed_ephemeral_index
+        {
+            let says = format!("{opened}, in place of {}, which the kernel chose", format_port(closed.remove(at)));
             comparison.different.push(change(number, says));
         } else if new.sifted {
             comparison.worse.push(new_port(number, opened, accepted));
@@ -118,25 +128,33 @@ pub(crate) fn compare_ports(before: &Reading, now: &Reading, accepted: &[String]
         }
     }
     for port in closed {
-        let change = change(port.1, format!("port {} is closed", spelled(port)));
+        let (_, number) = port;
+        let change = change(number, format!("port {} is closed", format_port(port)));
         // A standard port may still open a moment later, and a port in an unfiltered reading may have belonged to a workload.
-        let is_better = old.sifted && !old.usual.contains(&port.1);
-        if is_better { &mut comparison.better } else { &mut comparison.different }.push(change);
+        let is_better = old.sifted && !old.usual.contains(&number);
+        if is_better {
+            comparison.better.push(change);
+        } else {
+            comparison.different.push(change);
+        }
     }
 }
 
+/// Describes a port that nothing explains. It triggers a rollback unless the user has accepted this port, or all new ports.
 fn new_port(number: u16, says: String, accepted: &[String]) -> Change {
-    let (one, all) = (format!("{ACCEPT_PREFIX}port-{number}"), format!("{ACCEPT_PREFIX}{ALL_PORTS}"));
+    let this_port_name = format!("{ACCEPT_PREFIX}port-{number}");
+    let all_ports_name = format!("{ACCEPT_PREFIX}{ALL_PORTS}");
     // An ephemeral port has a different number after the next start.
-    let by_number = accepted.contains(&one) || number < FIRST_RANDOM && !accepted.contains(&all);
-    change(number, says).for_gate(if by_number { one } else { all }, accepted)
+    let by_number =
+        accepted.contains(&this_port_name) || number < FIRST_EPHEMERAL_PORT && !accepted.contains(&all_ports_name);
+    change(number, says).for_gate(if by_number { this_port_name } else { all_ports_name }, accepted)
 }
 
 fn change(number: u16, says: String) -> Change {
     Change::shown(format!("port-{number}"), None, says)
 }
 
-fn spelled((protocol, port): Port) -> String {
+fn format_port((protocol, port): Port) -> String {
     match protocol {
         Protocol::Tcp => format!("{port}/tcp"),
         Protocol::Udp => format!("{port}/udp"),

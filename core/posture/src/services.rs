@@ -29,26 +29,29 @@ pub struct Exposure {
 }
 
 impl Exposure {
-    fn reach(&self) -> Option<usize> {
+    /// Ranks the type of the Service by how widely it is exposed: `None` (inside the cluster), then NodePort, then LoadBalancer.
+    fn exposure_rank(&self) -> Option<usize> {
         ["NodePort", BALANCER].iter().position(|kind| *kind == self.kind)
     }
 
-    fn lets_in(&self, range: &str) -> bool {
+    /// Whether the source ranges allow traffic from the whole CIDR `range`.
+    fn allows_source(&self, range: &str) -> bool {
         let length = |range: &str| range.split_once('/')?.1.parse::<u8>().ok();
         let first = range.split('/').next().and_then(|address| address.parse().ok());
-        let covers = |own: &String| {
-            own == range || length(own) <= length(range) && first.is_some_and(|first| is_within(first, own))
+        let covers = |allowed_range: &String| {
+            allowed_range == range
+                || length(allowed_range) <= length(range) && first.is_some_and(|first| is_within(first, allowed_range))
         };
         self.source_ranges.is_empty() || self.source_ranges.iter().any(covers)
     }
 
     fn is_wider_than(&self, other: &Self) -> bool {
-        let is_exposed = self.reach().is_some() || !self.addresses.is_empty();
+        let is_exposed = self.exposure_rank().is_some() || !self.addresses.is_empty();
         let has_more_sources = match self.source_ranges.is_empty() {
-            true => !other.lets_in("0.0.0.0/0"),
-            false => !self.source_ranges.iter().all(|range| other.lets_in(range)),
+            true => !other.allows_source("0.0.0.0/0"),
+            false => !self.source_ranges.iter().all(|range| other.allows_source(range)),
         };
-        self.reach() > other.reach()
+        self.exposure_rank() > other.exposure_rank()
             || !self.addresses.is_subset(&other.addresses)
             || is_exposed && !self.ports.is_subset(&other.ports)
             || self.kind == BALANCER && has_more_sources
@@ -70,13 +73,16 @@ impl Exposure {
 /// Compares only the Services. `accepted` are the names that the user has accepted.
 #[must_use]
 pub fn compare_services(before: &Reading, now: Option<&Services>, accepted: &[String]) -> Comparison {
-    let (mut comparison, none) = (Comparison::default(), Exposure::default());
+    let mut comparison = Comparison::default();
+    let no_service = Exposure::default();
     let (Some(before), Some(now)) = (&before.services, now) else {
-        comparison.unknown.extend((before.services.is_some() || now.is_some()).then(|| "services".to_owned()));
+        if before.services.is_some() || now.is_some() {
+            comparison.unknown.push("services".to_owned());
+        }
         return comparison;
     };
     for name in before.keys().chain(now.keys()).collect::<BTreeSet<_>>() {
-        let (old, new) = (before.get(name).unwrap_or(&none), now.get(name).unwrap_or(&none));
+        let (old, new) = (before.get(name).unwrap_or(&no_service), now.get(name).unwrap_or(&no_service));
         let parts = old.in_words().into_iter().zip(new.in_words()).filter(|(old, new)| old != new);
         let parts: Vec<String> = parts.map(|((part, old), (_, new))| format!("{part}: {old} → {new}")).collect();
         let change = |how| {

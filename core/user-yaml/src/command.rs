@@ -19,20 +19,21 @@ impl WrittenCommand {
     /// # Errors
     /// If the command would behave differently than in a shell. The error says how to fix it.
     pub fn into_words(self) -> Result<Vec<String>, String> {
-        let (words, sign) = match self.0 {
+        let (words, shell_syntax) = match self.0 {
             ListOrOne::List(words) => {
-                let sign = operator_in(&words).map(|operator| format!("`{operator}`"));
-                (words, sign)
+                let shell_syntax = operator_in(&words).map(|operator| format!("`{operator}`"));
+                (words, shell_syntax)
             }
             ListOrOne::One(line) => {
                 let words = split_words(&line).ok_or("the command has an unclosed quote; close it")?;
-                let sign = shell_sign(line.trim(), words.iter().any(|word| SHELLS.contains(&program_name(word))));
-                (words, sign)
+                let shell_syntax =
+                    find_shell_syntax(line.trim(), words.iter().any(|word| SHELLS.contains(&program_name(word))));
+                (words, shell_syntax)
             }
         };
-        match sign {
-            Some(sign) => Err(format!(
-                "the command has {sign}, which only a shell understands; write it as [sh, -c, 'THE COMMAND']"
+        match shell_syntax {
+            Some(shell_syntax) => Err(format!(
+                "the command has {shell_syntax}, which only a shell understands; write it as [sh, -c, 'THE COMMAND']"
             )),
             None if words.first().is_none_or(String::is_empty) => {
                 Err("the command is empty; specify what to run".to_owned())
@@ -44,12 +45,20 @@ impl WrittenCommand {
 
 /// `shlex` would turn a line continuation into an empty word, so each line is split separately, unless a quote is still open.
 fn split_words(text: &str) -> Option<Vec<String>> {
-    let (mut words, mut open) = (Vec::new(), String::new());
+    let mut words = Vec::new();
+    let mut unsplit = String::new();
     for line in text.split(" \\\n") {
-        open += line;
-        open = shlex::split(&open).map(|more| words.extend(more)).map_or(open + " \\\n", |()| String::new());
+        unsplit += line;
+        match shlex::split(&unsplit) {
+            Some(line_words) => {
+                words.extend(line_words);
+                unsplit.clear();
+            }
+            // A quote is still open, so the line continuation is part of the word.
+            None => unsplit += " \\\n",
+        }
     }
-    open.is_empty().then_some(words)
+    unsplit.is_empty().then_some(words)
 }
 
 fn program_name(word: &str) -> &str {
@@ -73,11 +82,15 @@ fn operator_in(words: &[String]) -> Option<&String> {
 
 /// The first piece of syntax in a line that a shell would not pass on literally. `?` and `&` are allowed in a URL. If `quotes_a_script`
 /// is set, the command is a shell, which expands the variables in double quotes itself.
-fn shell_sign(line: &str, quotes_a_script: bool) -> Option<String> {
+fn find_shell_syntax(line: &str, quotes_a_script: bool) -> Option<String> {
     let mut characters = line.chars().peekable();
-    let (mut quote, mut first_of_word, mut has_words, mut is_new_line) = (None, None, false, false);
+    let mut quote = None;
+    let mut has_words = false;
+    let mut is_new_line = false;
     // These describe the current word.
-    let (mut is_path, mut is_address) = (false, false);
+    let mut first_of_word = None;
+    let mut is_path = false;
+    let mut is_address = false;
     while let Some(character) = characters.next() {
         let next = characters.peek().copied();
         let is_variable =

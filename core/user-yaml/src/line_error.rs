@@ -16,15 +16,15 @@ impl LineError {
     pub(crate) fn of_yaml(text: &str, error: &Error) -> Self {
         let line = error.location().map_or(1, |location| location.line()).max(1);
         // The parser reports a non-breaking space after a colon only on a later line.
-        let with_odd_space = (1..).zip(text.lines()).find(|(_, typed)| typed.contains(":\u{a0}"));
+        let with_odd_space = (1..).zip(text.lines()).find(|(_, line_text)| line_text.contains(":\u{a0}"));
         let line = with_odd_space.map_or(line, |(number, _)| number);
-        let typed = (1..).zip(text.lines()).find_map(|(number, typed)| (number == line).then_some(typed));
-        let typed = typed.unwrap_or_default();
-        let why = if typed.contains('\u{a0}') {
+        let line_text = (1..).zip(text.lines()).find_map(|(number, line_text)| (number == line).then_some(line_text));
+        let line_text = line_text.unwrap_or_default();
+        let why = if line_text.contains('\u{a0}') {
             "the line has a no-break space; replace it with a normal space".to_owned()
-        } else if typed.starts_with("```") {
+        } else if line_text.starts_with("```") {
             "this line is Markdown, not YAML; remove it".to_owned()
-        } else if typed.trim_start_matches(' ').starts_with('\t') {
+        } else if line_text.trim_start_matches(' ').starts_with('\t') {
             "the line is indented with a tab; use spaces".to_owned()
         } else {
             cause(error)
@@ -39,8 +39,8 @@ fn cause(error: &Error) -> String {
         Error::SerdeUnknownField { field, expected, .. } => {
             // Without a space after the colon, a key and its value are parsed as one word.
             let key: String = field.chars().take_while(|c| *c != ':').take(40).collect();
-            let cure = if field.contains(':') { "put a space after the colon, and " } else { "" };
-            format!("Belay does not know the key `{key}` here; {cure}use one of: {}", expected.join(", "))
+            let hint = if field.contains(':') { "put a space after the colon, and " } else { "" };
+            format!("Belay does not know the key `{key}` here; {hint}use one of: {}", expected.join(", "))
         }
         Error::SerdeMissingField { field, .. } => format!("the key `{field}` is missing; add it"),
         Error::DuplicateMappingKey { key, .. } => {

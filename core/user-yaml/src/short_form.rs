@@ -32,7 +32,7 @@ impl ListOrOne {
 
 impl<'de> Deserialize<'de> for ListOrOne {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Ok(match deserializer.deserialize_any(Either { takes_list: true, long: PhantomData })? {
+        Ok(match deserializer.deserialize_any(ShortOrLongVisitor { takes_list: true, long: PhantomData })? {
             MapOrOne::Map(list) => Self::List(list),
             MapOrOne::One(one) => Self::One(one),
         })
@@ -41,16 +41,17 @@ impl<'de> Deserialize<'de> for ListOrOne {
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for MapOrOne<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Either { takes_list: false, long: PhantomData })
+        deserializer.deserialize_any(ShortOrLongVisitor { takes_list: false, long: PhantomData })
     }
 }
 
-struct Either<T> {
+/// Accepts a single value, or the long form `T`: a list if `takes_list` is set, and otherwise a mapping.
+struct ShortOrLongVisitor<T> {
     takes_list: bool,
     long: PhantomData<T>,
 }
 
-impl<'de, T: Deserialize<'de>> Visitor<'de> for Either<T> {
+impl<'de, T: Deserialize<'de>> Visitor<'de> for ShortOrLongVisitor<T> {
     type Value = MapOrOne<T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

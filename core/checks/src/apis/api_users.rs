@@ -84,20 +84,20 @@ impl<'a> EndingApis<'a> {
         objects: Vec<String>,
         count: u64,
     ) -> Option<ApiUser> {
-        let known = self.apis.get(api)?;
+        let ending_api = self.apis.get(api)?;
         let successor = self.replacements.successor_of_api(api);
-        let named = match (objects.as_slice(), count) {
+        let subject = match (objects.as_slice(), count) {
             ([], ..=1) => api.to_owned(),
             ([], _) => format!("{count} {api}"),
             ([one], ..=1) => format!("{api} {one}"),
             ([first, ..], _) => format!("{count} {api}, such as {first}"),
         };
-        let now = successor.map_or_else(String::new, |successor| format!(", now {successor}"));
-        let place = if line > 0 { format!("{user}:{line}") } else { user.clone() };
-        let seen = format!("{named}, gone in 1.{}{now} ({place})", known.minor);
+        let successor_note = successor.map_or_else(String::new, |successor| format!(", now {successor}"));
+        let location = if line > 0 { format!("{user}:{line}") } else { user.clone() };
+        let seen = format!("{subject}, gone in 1.{}{successor_note} ({location})", ending_api.minor);
         Some(ApiUser {
-            fate: self.fate(known.minor),
-            gone: known.minor,
+            fate: self.fate(ending_api.minor),
+            gone: ending_api.minor,
             source,
             api: api.to_owned(),
             successor: successor.map(str::to_owned),
@@ -115,7 +115,7 @@ impl<'a> EndingApis<'a> {
             let name = format!("{} {}", api.api_version, api.kind);
             users.extend(api.places.iter().filter_map(|place| {
                 let source = if place.template { ApiSource::Template } else { ApiSource::File };
-                let objects = Some(place.name.clone()).filter(|name| !name.is_empty()).into_iter().collect();
+                let objects = if place.name.is_empty() { Vec::new() } else { vec![place.name.clone()] };
                 self.api_user(&name, source, place.file.clone(), place.line, objects, 1)
             }));
         }
@@ -176,33 +176,37 @@ impl<'a> EndingApis<'a> {
 
     /// Describes the client behind requests that the API server counted. The server names resources instead of kinds, and
     /// it knows about removals that are not in the tables.
-    fn requesting_client(&self, asked: &belay_facts::DeprecatedApi) -> Option<ApiUser> {
-        let version = match asked.group.as_str() {
-            "" => asked.version.clone(),
-            group => format!("{group}/{}", asked.version),
+    fn requesting_client(&self, request: &belay_facts::DeprecatedApi) -> Option<ApiUser> {
+        let version = match request.group.as_str() {
+            "" => request.version.clone(),
+            group => format!("{group}/{}", request.version),
         };
         let is_requested = |name: &&&str| {
             let kind = name.strip_prefix(&version).and_then(|rest| rest.strip_prefix(' '));
-            kind.is_some_and(|kind| resource_of_kind(kind) == asked.resource)
+            kind.is_some_and(|kind| resource_of_kind(kind) == request.resource)
         };
-        let who = || "a client, since the API server started".to_owned();
+        let unknown_client = || "a client, since the API server started".to_owned();
         if let Some(name) = self.apis.keys().find(is_requested) {
-            return self.api_user(name, ApiSource::Requests, who(), 0, Vec::new(), 1);
+            return self.api_user(name, ApiSource::Requests, unknown_client(), 0, Vec::new(), 1);
         }
         // If the server names no minor that removes the API, nobody has to change anything yet.
-        let gone = Some(asked.removed_minor).filter(|minor| *minor > 0)?;
-        let (api, resource) = (version, &asked.resource);
+        let gone = request.removed_minor;
+        if gone == 0 {
+            return None;
+        }
+        let api = version;
+        let resource = &request.resource;
         let user = ApiUser {
             fate: self.fate(gone),
             gone,
             source: ApiSource::Requests,
             api: format!("{api} {resource}"),
             successor: None,
-            user: who(),
+            user: unknown_client(),
             line: 0,
             objects: Vec::new(),
             count: 1,
-            seen: format!("{api} {resource}, gone in 1.{gone} ({})", who()),
+            seen: format!("{api} {resource}, gone in 1.{gone} ({})", unknown_client()),
         };
         Some(user)
     }

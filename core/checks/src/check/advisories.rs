@@ -34,6 +34,7 @@ pub fn advisories_seen(
     )
 }
 
+/// Returns the advisories that affect the target but not the running version.
 pub(crate) fn opened(facts: &Facts, edge: &VersionChange, knowledge: &Knowledge) -> Vec<CountedAdvisory> {
     advisory_balance(facts, edge, knowledge, knowledge.advisories.as_of).opens
 }

@@ -11,7 +11,7 @@ use crate::findings::finding::{Finding, Verdict, is_from_tables};
 use crate::rules::rule::Rule;
 
 /// The fields of `node` that the API provides. Within `datastore`, it provides only `kind`.
-const OF_NODES: [&str; 15] = [
+const NODE_FIELDS_FROM_API: [&str; 15] = [
     "name",
     "role",
     "arch",
@@ -29,7 +29,7 @@ const OF_NODES: [&str; 15] = [
     "node_ips",
 ];
 /// The fields of `objects` that only the datastore provides.
-const OF_THE_DATASTORE: [&str; 3] = ["kinds", "bootstrap_keys", "large"];
+const DATASTORE_ONLY_FIELDS: [&str; 3] = ["kinds", "bootstrap_keys", "large"];
 
 /// The variable `node` for each node, with its name.
 pub(crate) fn reported_nodes<'a>(facts: &'a Facts, view: &ApiView) -> Vec<(&'a String, Json)> {
@@ -51,7 +51,7 @@ fn node_variable(kube: &KubeNode, node: &ReportedNode) -> Json {
     });
     if let (Json::Object(members), Some(config)) = (&mut variable, kube.reported_config()) {
         members.extend(configuration_variables(&with_kubelet_settings(config, node)));
-        members.retain(|name, _| name == "datastore" || OF_NODES.contains(&name.as_str()));
+        members.retain(|name, _| name == "datastore" || NODE_FIELDS_FROM_API.contains(&name.as_str()));
         // The kubelet's configuration file may allow cgroup v1.
         if node.kubelet_settings.is_none() {
             members.remove("kubelet_args");
@@ -81,7 +81,7 @@ pub(crate) fn limit_variables(variables: &mut Json, facts: &Facts, view: &ApiVie
     members.retain(|name, _| !matches!(name.as_str(), "rehearsed" | "drilled"));
     members.insert("denied".to_owned(), json!(permissions(view)));
     if let Some(Json::Object(objects)) = members.get_mut("objects") {
-        objects.retain(|name, _| !OF_THE_DATASTORE.contains(&name.as_str()));
+        objects.retain(|name, _| !DATASTORE_ONLY_FIELDS.contains(&name.as_str()));
     }
     for root in ["objects", "users"] {
         if let Some(variable) = members.get_mut(root) {
@@ -90,6 +90,7 @@ pub(crate) fn limit_variables(variables: &mut Json, facts: &Facts, view: &ApiVie
     }
 }
 
+/// Returns the permissions that the API server denied, sorted and without duplicates.
 fn permissions(view: &ApiView) -> Vec<&str> {
     let mut all: Vec<&str> = view.denied.iter().map(|denied| denied.permission.as_str()).collect();
     all.sort_unstable();
@@ -105,12 +106,11 @@ pub(crate) fn failed_reads(mut unread: Vec<Unread>, view: &ApiView) -> Vec<Unrea
 
 /// Explains why the cgroup version of a node is missing, if its kubelet did not respond.
 pub(crate) fn failed_reads_of(node: &Json, failed: &[Unread]) -> Vec<Unread> {
-    let of_kubelets = failed.iter().filter(|one| one.fact == ApiView::KUBELETS);
-    let lacks_cgroup = node.get("cgroup").is_none_or(Json::is_null);
-    of_kubelets
-        .take(usize::from(lacks_cgroup))
-        .map(|one| Unread { fact: "node.cgroup".to_owned(), ..one.clone() })
-        .collect()
+    let has_cgroup = node.get("cgroup").is_some_and(|cgroup| !cgroup.is_null());
+    match failed.iter().find(|read| read.fact == ApiView::KUBELETS) {
+        Some(kubelet_read) if !has_cgroup => vec![Unread { fact: "node.cgroup".to_owned(), ..kubelet_read.clone() }],
+        _ => Vec::new(),
+    }
 }
 
 /// Whether a finding is reported. An unknown finding is reported only if a failed read explains it, or if Belay's tables lack the
@@ -126,8 +126,8 @@ impl Rule {
     pub fn may_need_a_node(&self) -> bool {
         self.when.paths().any(|path| match path.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
             ["node", "datastore", "kind"] => false,
-            ["node", member, ..] => !OF_NODES.contains(member),
-            ["objects", member, ..] => OF_THE_DATASTORE.contains(member),
+            ["node", member, ..] => !NODE_FIELDS_FROM_API.contains(member),
+            ["objects", member, ..] => DATASTORE_ONLY_FIELDS.contains(member),
             ["nodes" | "rehearsed" | "drilled" | "failed_upgrades", ..] | ["cluster"] => true,
             _ => false,
         }) || self.when.source().contains(".certificates")

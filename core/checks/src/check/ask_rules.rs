@@ -1,3 +1,5 @@
+//! Selects the rules that apply to an operation, evaluates them for the cluster and for each node, and returns the findings.
+
 use belay_facts::{Facts, K3sVersion, NodeFacts, NodeRole, Unread};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -38,7 +40,8 @@ pub fn check_for(
     for finding in findings.iter_mut().filter(|finding| finding.rule == ADVISORY_OPENED && finding.accepted.is_none()) {
         finding.accepted = advisories::accepted_one_by_one(&advisories::opened(facts, edge, knowledge), policy);
     }
-    // A bundle that is signed by another key must not hide a risk: keep what was found without it.
+    // A knowledge bundle that the project did not sign must not hide a risk. `floor` is the knowledge from before that bundle was
+    // added, so keep its findings too.
     if let Some(floor) = &knowledge.floor {
         keep_earlier_findings(&mut findings, check_for(operation, facts, edge, floor, policy));
     }
@@ -49,8 +52,8 @@ pub fn check_for(
 /// Adds each earlier finding that `findings` lacks, or has with less certainty.
 fn keep_earlier_findings(findings: &mut Vec<Finding>, earlier: Vec<Finding>) {
     for old in earlier {
-        let same = |new: &&mut Finding| (&new.rule, &new.node) == (&old.rule, &old.node);
-        match findings.iter_mut().find(same) {
+        let is_same_finding = |new: &&mut Finding| (&new.rule, &new.node) == (&old.rule, &old.node);
+        match findings.iter_mut().find(is_same_finding) {
             Some(new) if new.verdict < old.verdict => *new = old,
             Some(_) => {}
             None => findings.push(old),
@@ -65,9 +68,10 @@ fn evaluate_rules(
     knowledge: &Knowledge,
     policy: &AcceptedRisks,
 ) -> Vec<Finding> {
-    let once = Situation::new(variables::shared_variables(facts, edge, knowledge));
+    let shared_situation = Situation::new(variables::shared_variables(facts, edge, knowledge));
     let only_manifests = facts.has_only_manifests();
-    let applies = |rule: &&Rule| {
+    let is_api_only = facts.api.is_some();
+    let is_applicable = |rule: &&Rule| {
         rule.concerns.contains(&operation) && (edge.to.is_some() || !rule.needs_target)
             && (facts.objects.is_some() || !rule.needs_objects)
             && (facts.has_tried_inventory() || !rule.needs_inventory)
@@ -76,16 +80,15 @@ fn evaluate_rules(
             // If the caller named only folders of manifests, evaluate no rule about clusters and nodes.
             && (rule.needs_manifests || !only_manifests)
     };
-    let rules: Vec<&Rule> = knowledge.rules.iter().map(AsRef::as_ref).filter(applies).collect();
+    let rules: Vec<&Rule> = knowledge.rules.iter().map(AsRef::as_ref).filter(is_applicable).collect();
     let evaluate = |rule: &Rule, node: Option<&String>, situation: &Situation<'_>, unread: &[Unread]| {
         let mut finding = evaluate_rule(rule, node, situation, policy)?;
         let is_explained = unread::explain_unknown(&mut finding, rule, situation, unread);
-        (facts.api.is_none() || api_view::is_reported(&finding, is_explained)).then_some(finding)
+        (!is_api_only || api_view::is_reported(&finding, is_explained)).then_some(finding)
     };
     // Without facts of any node, a rule about nodes must be unknown: silence would mean that all nodes are fine.
-    let (of_nodes, others): (Vec<&Rule>, Vec<&Rule>) = rules
-        .into_iter()
-        .partition(|rule| rule.scope == Scope::Node && (!facts.nodes.is_empty() || facts.api.is_some()));
+    let (node_rules, cluster_rules): (Vec<&Rule>, Vec<&Rule>) =
+        rules.into_iter().partition(|rule| rule.scope == Scope::Node && (!facts.nodes.is_empty() || is_api_only));
     let mut all_unread: Vec<Unread> =
         facts.unread.iter().chain(facts.nodes.iter().flat_map(|node| &node.helper.unread)).cloned().collect();
     all_unread.extend(facts.objects.iter().flat_map(unread::unread_objects));
@@ -93,21 +96,24 @@ fn evaluate_rules(
         all_unread = api_view::failed_reads(all_unread, view);
     }
     let mut findings: Vec<Finding> =
-        others.iter().filter_map(|rule| evaluate(rule, None, &once, &all_unread)).collect();
+        cluster_rules.iter().filter_map(|rule| evaluate(rule, None, &shared_situation, &all_unread)).collect();
     for (name, node) in facts.api.iter().flat_map(|view| api_view::reported_nodes(facts, view)) {
         let unread = api_view::failed_reads_of(&node, &all_unread);
-        let situation = once.with(json!({ "node": node }));
-        findings.extend(of_nodes.iter().filter_map(|rule| evaluate(rule, Some(name), &situation, &unread)));
+        let situation = shared_situation.with(json!({ "node": node }));
+        findings.extend(node_rules.iter().filter_map(|rule| evaluate(rule, Some(name), &situation, &unread)));
     }
     for node in &facts.nodes {
-        let situation = once.with(json!({ "node": variables::node_variable(node, &facts.unread) }));
+        let situation = shared_situation.with(json!({ "node": variables::node_variable(node, &facts.unread) }));
         let unread = unread_on(node, facts);
-        findings.extend(of_nodes.iter().filter_map(|rule| {
+        for rule in &node_rules {
+            let Some(finding) = evaluate(rule, Some(&node.name), &situation, &unread) else { continue };
             // An agent has no datastore, so missing facts about it are not a risk.
-            let is_beside_the_point = node.role == NodeRole::Agent && rule.needs_server;
-            evaluate(rule, Some(&node.name), &situation, &unread)
-                .filter(|finding| !(is_beside_the_point && finding.verdict == Verdict::Unknown))
-        }));
+            let is_server_rule_on_agent = node.role == NodeRole::Agent && rule.needs_server;
+            if is_server_rule_on_agent && finding.verdict == Verdict::Unknown {
+                continue;
+            }
+            findings.push(finding);
+        }
     }
     findings
 }
@@ -144,8 +150,10 @@ fn evaluate_rule(
         (Some(_), None) => unread::how_to_find_out(&missing).to_owned(),
     };
     // Evidence states what is wrong, which is not known if a fact is missing.
-    let evidence = rule.evidence.as_ref().filter(|_| verdict == Verdict::Yes);
-    let seen = evidence.and_then(|evidence| evidence.value(situation));
+    let evidence_value = match &rule.evidence {
+        Some(evidence) if verdict == Verdict::Yes => evidence.value(situation),
+        _ => None,
+    };
     let accepted = if rule.acceptable { policy.acceptance(&rule.id).cloned() } else { None };
     Some(Finding {
         rule: rule.id.clone(),
@@ -155,7 +163,7 @@ fn evaluate_rule(
         node: node.cloned(),
         means: rule.means.fill(situation),
         fix,
-        evidence: reason.into_iter().chain(seen.iter().flat_map(value_in_words)).collect(),
+        evidence: reason.into_iter().chain(evidence_value.iter().flat_map(value_in_words)).collect(),
         cases: rule.cases.clone(),
         sources: rule.sources.clone(),
         accepted,

@@ -31,11 +31,11 @@ struct KnownFinding {
 
 /// Returns the evidence from repository files, without line numbers.
 fn evidence_in_files(finding: &Finding) -> BTreeSet<String> {
-    let without_line = |seen: &String| {
-        Finding::place_in_evidence(seen).filter(|(file, _)| !file.starts_with('/'))?;
-        seen.rsplit_once(':').map(|(before, _)| before.to_owned())
-    };
-    finding.evidence.iter().filter_map(without_line).collect()
+    // An absolute path is a file on a node.
+    let is_in_repository =
+        |evidence: &&String| Finding::place_in_evidence(evidence).is_some_and(|(file, _)| !file.starts_with('/'));
+    let without_line = |evidence: &String| evidence.rsplit_once(':').map(|(before, _)| before.to_owned());
+    finding.evidence.iter().filter(is_in_repository).filter_map(without_line).collect()
 }
 
 /// Why a text cannot be used as a baseline.

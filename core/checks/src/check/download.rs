@@ -1,28 +1,38 @@
-//! Determines which findings must wait until the release is downloaded. Only its binary shows which rehearsal is valid, and which
-//! values its charts read.
+//! Runs the preflight checks before the target release is downloaded, so that a blocked upgrade fails early.
+//!
+//! Two things are known only after the download: the digest of the K3s binary, which shows whether an earlier rehearsal (a trial
+//! upgrade on a clone of a server) tested that same binary, and the Helm charts inside the binary. Findings that depend on either
+//! are omitted here.
 
 use belay_facts::{Facts, K3sVersion};
 
 use crate::findings::finding::Finding;
 
-/// This rule blocks if a chart drops a value. Before the download it relies on the tables, which the actual chart may contradict.
+/// The rule that blocks if a chart in the target ignores a Helm value that restricts access. Before the download, the rule can use
+/// only Belay's table of renamed values, which the actual chart may contradict.
 pub const DROPS_ACCESS_LIMIT: &str = "belay-chart-drops-access-limit";
-/// A rehearsal resolves the finding of this rule.
+/// The rule that blocks a minor upgrade of a cluster with etcd-only servers until a rehearsal has passed.
 const NOT_REHEARSED: &str = "belay-split-not-rehearsed";
 
-/// Returns the findings of `judge` that apply whichever binary of the release is downloaded.
+/// Calls `evaluate_rules` on the facts, and returns only the findings that the download of the release `to` cannot change.
 ///
 /// # Errors
-/// If `judge` fails.
+/// If `evaluate_rules` fails.
 pub fn findings_before_download<E>(
     mut facts: Facts,
     to: &K3sVersion,
-    judge: impl FnOnce(&Facts) -> Result<Vec<Finding>, E>,
+    evaluate_rules: impl FnOnce(&Facts) -> Result<Vec<Finding>, E>,
 ) -> Result<Vec<Finding>, E> {
-    let may_be_rehearsed = facts.rehearsal_of(to).is_some();
-    facts.keep_rehearsals_of(&[]);
-    let mut findings = judge(&facts)?;
-    findings.retain(|it| it.rule != DROPS_ACCESS_LIMIT && !(may_be_rehearsed && it.rule == NOT_REHEARSED));
+    let has_rehearsal = facts.rehearsal_of(to).is_some();
+    // A rehearsal that recorded the digest of its binary counts only for that binary, and none has been downloaded yet.
+    let downloaded_binaries = [];
+    facts.keep_rehearsals_of(&downloaded_binaries);
+    let mut findings = evaluate_rules(&facts)?;
+    findings.retain(|finding| finding.rule != DROPS_ACCESS_LIMIT);
+    if has_rehearsal {
+        // The rehearsal may turn out to match the download, so it is too early to report that there is none.
+        findings.retain(|finding| finding.rule != NOT_REHEARSED);
+    }
     Ok(findings)
 }
 

@@ -1,3 +1,6 @@
+//! An upgrade across several minor versions takes several upgrades, called hops. This module warns before the first hop about
+//! installed software that a later hop does not support.
+
 use belay_facts::Facts;
 
 use crate::check::ask_rules::{VersionChange, check};
@@ -17,15 +20,16 @@ pub fn add_later_hops(
     policy: &AcceptedRisks,
 ) {
     let is_about_software = |it: &Finding| knowledge.rule(&it.rule).is_some_and(|rule| rule.needs_software);
-    let mut of_path = check(facts, path, knowledge, policy);
-    of_path.retain(is_about_software);
-    // The finding for the whole path includes the evidence for the first hop.
-    findings.retain(|first| first.severity == Severity::Block || of_path.iter().all(|it| it.rule != first.rule));
-    of_path.retain(|it| findings.iter().all(|first| first.rule != it.rule));
-    for finding in of_path.iter_mut().filter(|it| it.severity == Severity::Block) {
+    let mut path_findings = check(facts, path, knowledge, policy);
+    path_findings.retain(is_about_software);
+    // If a rule has a finding in both lists, keep one. A blocker of the first hop stays. Otherwise the finding for the whole path
+    // stays, because it includes the evidence for the first hop.
+    findings.retain(|first| first.severity == Severity::Block || path_findings.iter().all(|it| it.rule != first.rule));
+    path_findings.retain(|it| findings.iter().all(|first| first.rule != it.rule));
+    for finding in path_findings.iter_mut().filter(|it| it.severity == Severity::Block) {
         finding.severity = Severity::Warn;
         finding.title.push_str(" (this blocks a later hop)");
     }
-    findings.extend(of_path);
+    findings.extend(path_findings);
     sort(findings);
 }

@@ -1,3 +1,5 @@
+//! Estimates the free disk space that a run needs on a node.
+
 use std::collections::BTreeMap;
 
 use belay_facts::{DatastoreFacts, DatastoreKind, NodeFacts, NodeRole};
@@ -32,37 +34,44 @@ impl Space {
     #[must_use]
     pub fn needed_on(node: &NodeFacts) -> Option<Self> {
         let binary = node.binary.as_ref()?.size;
-        let parts = match &node.datastore {
+        let bytes_by_role = match &node.datastore {
             Some(datastore) => needs_of_server(binary, datastore),
             // An agent has nothing to back up or to copy.
             None if node.role == NodeRole::Agent => vec![("binary", binary), ("data", EXTRACTED), ("state", 0)],
             None => return None,
         };
         let device = |role: &str| node.disks.get(role).map(|disk| disk.device);
-        let sum = |role: &str| {
-            let here = device(role)?;
-            let together = parts.iter().filter(|(other, _)| device(other) == Some(here)).map(|(_, bytes)| *bytes);
-            let bytes = together.fold(0_u64, u64::saturating_add);
+        let total_for_role = |role: &str| {
+            let role_device = device(role)?;
+            let on_same_device =
+                bytes_by_role.iter().filter(|(other, _)| device(other) == Some(role_device)).map(|(_, bytes)| *bytes);
+            let bytes = on_same_device.fold(0_u64, u64::saturating_add);
             Some((role.to_owned(), bytes.saturating_add(bytes / 5)))
         };
-        Some(Self(parts.iter().filter_map(|(role, _)| sum(role)).collect()))
+        Some(Self(bytes_by_role.iter().filter_map(|(role, _)| total_for_role(role)).collect()))
     }
 }
 
 fn needs_of_server(binary: u64, datastore: &DatastoreFacts) -> Vec<(&'static str, u64)> {
-    let server = datastore.size.saturating_add(SERVER_FILES);
+    let server_directory = datastore.size.saturating_add(SERVER_FILES);
     if !datastore.kind.is_embedded() {
-        return vec![("binary", binary), ("data", EXTRACTED), ("state", server.saturating_add(binary))];
+        return vec![("binary", binary), ("data", EXTRACTED), ("state", server_directory.saturating_add(binary))];
     }
-    let start = match datastore.kind {
+    let etcd_startup = match datastore.kind {
         DatastoreKind::Etcd => datastore.size.saturating_add(ETCD_START),
         _ => 0,
     };
-    let unusual = datastore.other_files.unwrap_or(0).saturating_sub(SERVER_FILES);
+    let extra_files = datastore.other_files.unwrap_or(0).saturating_sub(SERVER_FILES);
     vec![
-        ("datastore", datastore.size.saturating_mul(2).saturating_add(start)),
+        ("datastore", datastore.size.saturating_mul(2).saturating_add(etcd_startup)),
         ("binary", binary),
-        ("data", EXTRACTED.saturating_add(server.saturating_mul(2)).saturating_add(start).saturating_add(unusual)),
-        ("state", server.saturating_add(binary).saturating_add(unusual)),
+        (
+            "data",
+            EXTRACTED
+                .saturating_add(server_directory.saturating_mul(2))
+                .saturating_add(etcd_startup)
+                .saturating_add(extra_files),
+        ),
+        ("state", server_directory.saturating_add(binary).saturating_add(extra_files)),
     ]
 }

@@ -1,3 +1,6 @@
+//! Handles "unread" facts: those that Belay tried to read and could not. They are removed from the variables, so that a rule
+//! that needs one is unknown, and the reason for the failure is added to its finding.
+
 use belay_facts::{ObjectFacts, ReleaseApis, Unread};
 use serde_json::{Value as Json, json};
 
@@ -54,6 +57,7 @@ pub(crate) fn without_unread_facts(mut variable: Json, root: &str, unread: &[Unr
     variable
 }
 
+/// Removes the member at a dotted path, such as `disks.data`.
 fn remove_member(variable: &mut Json, path: &str) {
     let (above, last) = path.rsplit_once('.').map_or((None, path), |(above, last)| (Some(above), last));
     let pointer = above.map_or_else(String::new, |above| format!("/{}", above.replace('.', "/")));
@@ -103,31 +107,31 @@ pub(crate) fn explain_unknown(
     let mut reasons: Vec<&Unread> = unread.iter().filter(is_missing).collect();
     if reasons.is_empty() {
         // None of the rule's paths is missing, so it either uses all nodes (`nodes`) or computes the name of a field.
-        let inside = |one: &&Unread| paths().any(|path| path != one.fact && is_below(&one.fact, &path));
-        let of_all_nodes = |one: &&Unread| {
-            let named = one.fact.strip_prefix("node.").and_then(|rest| rest.split('.').next());
+        let is_inside_used_path = |one: &&Unread| paths().any(|path| path != one.fact && is_below(&one.fact, &path));
+        let is_used_through_nodes = |one: &&Unread| {
+            let field_name = one.fact.strip_prefix("node.").and_then(|rest| rest.split('.').next());
             let derived = DERIVED.iter().filter(|(_, source)| *source == one.fact).map(|(derived, _)| *derived);
             let is_named =
-                named.into_iter().chain(derived).any(|name| rule.when.source().contains(&format!(".{name}")));
+                field_name.into_iter().chain(derived).any(|name| rule.when.source().contains(&format!(".{name}")));
             is_named && paths().any(|path| path == "nodes")
         };
-        reasons = unread.iter().filter(|one| inside(one) || of_all_nodes(one)).collect();
+        reasons = unread.iter().filter(|one| is_inside_used_path(one) || is_used_through_nodes(one)).collect();
     }
-    let mut whys: Vec<String> = Vec::new();
+    let mut explanations: Vec<String> = Vec::new();
     let mut fixes: Vec<&str> = Vec::new();
     for reason in reasons {
-        if !whys.contains(&reason.why) {
-            whys.push(reason.why.clone());
+        if !explanations.contains(&reason.why) {
+            explanations.push(reason.why.clone());
         }
         if let Some(fix) = reason.fix.as_deref().filter(|fix| !fixes.contains(fix)) {
             fixes.push(fix);
         }
     }
-    let is_explained = !whys.is_empty();
-    finding.evidence.extend(whys);
+    let is_explained = !explanations.is_empty();
+    finding.evidence.extend(explanations);
     // Drop a fix if a longer one begins with the same words.
-    let all: Vec<&str> = fixes.clone();
-    fixes.retain(|fix| !all.iter().any(|other| other != fix && other.starts_with(fix)));
+    let all_fixes: Vec<&str> = fixes.clone();
+    fixes.retain(|fix| !all_fixes.iter().any(|other| other != fix && other.starts_with(fix)));
     if !fixes.is_empty() {
         finding.fix = fixes.join(" ");
     }

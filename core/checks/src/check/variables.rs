@@ -184,13 +184,18 @@ pub(crate) fn node_variable(node: &NodeFacts, unread: &[Unread]) -> Json {
 /// Describes the usage of the image disk, if it is high enough for the kubelet to delete unused images. Like the kubelet, this
 /// rounds the free percentage down.
 fn full_image_disk(node: &NodeFacts) -> Option<String> {
-    let disk = node.around.as_ref()?.image_disk.as_ref().filter(|_| !node.has_own_runtime())?;
-    let (full, limit) =
-        (100_u64.saturating_sub(disk.free.saturating_mul(100).checked_div(disk.total)?), node.images_deleted_at());
-    (limit < 100 && full >= limit.into())
-        .then(|| format!("{} is {full} % full, and the kubelet's limit is {limit} %", disk.path))
+    let disk = node.around.as_ref()?.image_disk.as_ref()?;
+    if node.has_own_runtime() {
+        return None;
+    }
+    let free_percent = disk.free.saturating_mul(100).checked_div(disk.total)?;
+    let used_percent = 100_u64.saturating_sub(free_percent);
+    let limit = node.images_deleted_at();
+    (limit < 100 && used_percent >= limit.into())
+        .then(|| format!("{} is {used_percent} % full, and the kubelet's limit is {limit} %", disk.path))
 }
 
+/// Returns the members of the variable `node` that are derived from its K3s configuration.
 pub(crate) fn configuration_variables(config: &ConfigFacts) -> Map<String, Json> {
     let effective: BTreeMap<&str, Vec<&str>> =
         config.keys.iter().map(|entry| (entry.key.as_str(), config.effective(&entry.key))).collect();
@@ -225,6 +230,7 @@ fn node_ips(config: &ConfigFacts) -> Vec<String> {
     parts.filter_map(|part| part.trim().parse::<IpAddr>().ok()).map(|address| address.to_string()).collect()
 }
 
+/// Builds the variable `edge`: the change from the running version to the target.
 fn edge_variable(facts: &Facts, edge: &VersionChange, knowledge: &Knowledge) -> Json {
     let mut releases = knowledge.releases.clone();
     releases.learn(&edge.from, Components::running(facts, &edge.from));

@@ -4,7 +4,7 @@ use belay_facts::{ComponentSetting, ConfigFacts, ConfigKey};
 use serde::Serialize;
 
 /// The components that K3s passes arguments to, and the keys of K3s that hold these arguments.
-const CARRIERS: [(&str, &str); 8] = [
+const ARGUMENT_KEYS: [(&str, &str); 8] = [
     ("kubelet", "kubelet-arg"),
     ("kube-apiserver", "kube-apiserver-arg"),
     ("kube-controller-manager", "kube-controller-manager-arg"),
@@ -29,15 +29,15 @@ pub(crate) struct Argument {
 
 /// Returns the component that gets the arguments in `key`.
 pub(crate) fn component_of(key: &str) -> Option<&'static str> {
-    CARRIERS.iter().find(|(_, carrier)| *carrier == key).map(|(component, _)| *component)
+    ARGUMENT_KEYS.iter().find(|(_, argument_key)| *argument_key == key).map(|(component, _)| *component)
 }
 
 /// Returns every argument in effect. The values are read as K3s reads them (`pkg/util/args.go`).
 pub(crate) fn arguments(config: &ConfigFacts) -> Vec<Argument> {
     let mut arguments = Vec::new();
-    for (component, key) in CARRIERS {
-        let values = passed_on(config, key).into_iter();
-        arguments.extend(values.map(|(entry, value)| parse_argument(component, value, place_of(entry))));
+    for (component, key) in ARGUMENT_KEYS {
+        let values = values_passed_to_component(config, key).into_iter();
+        arguments.extend(values.map(|(entry, value)| parse_argument(component, value, entry_location(entry))));
     }
     arguments
 }
@@ -58,8 +58,8 @@ pub(crate) fn feature_gates(config: &ConfigFacts, arguments: &[Argument]) -> Vec
     };
     let gate_of_file = |setting: &ComponentSetting| {
         let name = setting.name.strip_prefix("featureGates.")?.to_owned();
-        let component = CARRIERS.iter().find(|(component, _)| *component == setting.component)?.0;
-        let place = place_in(&setting.source, setting.line);
+        let component = ARGUMENT_KEYS.iter().find(|(component, _)| *component == setting.component)?.0;
+        let place = format_location(&setting.source, setting.line);
         Some(Argument { component, name, value: setting.value.clone(), place })
     };
     let from_arguments = arguments.iter().filter(has_gates).flat_map(gates_of_argument);
@@ -68,21 +68,25 @@ pub(crate) fn feature_gates(config: &ConfigFacts, arguments: &[Argument]) -> Vec
 
 /// Returns the values of `key` that K3s passes on, with their entries. If an argument of the kubelet has no `=`, K3s 1.32
 /// and later takes the next argument for its value and drops that one (`pkg/daemons/agent`).
-fn passed_on<'a>(config: &'a ConfigFacts, key: &str) -> Vec<(&'a ConfigKey, &'a str)> {
+fn values_passed_to_component<'a>(config: &'a ConfigFacts, key: &str) -> Vec<(&'a ConfigKey, &'a str)> {
     let values = |entry: &'a ConfigKey| entry.values.iter().map(move |value| (entry, value.as_str()));
-    let mut is_value = false;
-    let mut all: Vec<(&ConfigKey, &str)> = in_force(config, key).into_iter().flat_map(values).collect();
-    all.retain(|(_, argument)| {
-        let is_dropped = std::mem::take(&mut is_value);
-        is_value = key == "kubelet-arg" && !is_dropped && !argument.contains('=');
-        !is_dropped
-    });
-    all
+    let mut passed_values = Vec::new();
+    let mut drop_next = false;
+    for (entry, argument) in effective_entries(config, key).into_iter().flat_map(values) {
+        if drop_next {
+            drop_next = false;
+            continue;
+        }
+        drop_next = key == "kubelet-arg" && !argument.contains('=');
+        passed_values.push((entry, argument));
+    }
+    passed_values
 }
 
 /// Returns the arguments that the kubelet gets.
 pub(crate) fn kubelet_arguments(config: &ConfigFacts) -> Vec<String> {
-    let arguments = passed_on(config, "kubelet-arg").into_iter().map(|(_, argument)| argument.to_owned());
+    let arguments =
+        values_passed_to_component(config, "kubelet-arg").into_iter().map(|(_, argument)| argument.to_owned());
     // The kubelet's own configuration file calls the flag `fail-cgroupv1` by another name.
     let is_cgroup_setting =
         |setting: &&ComponentSetting| setting.component == "kubelet" && setting.name == "failCgroupV1";
@@ -108,7 +112,7 @@ fn parse_argument(component: &'static str, text: &str, place: String) -> Argumen
 }
 
 /// Returns the entries of `key` that no later entry replaces.
-fn in_force<'a>(config: &'a ConfigFacts, key: &str) -> Vec<&'a ConfigKey> {
+fn effective_entries<'a>(config: &'a ConfigFacts, key: &str) -> Vec<&'a ConfigKey> {
     let mut entries: Vec<&ConfigKey> = Vec::new();
     for entry in config.keys.iter().filter(|entry| entry.key == key) {
         if !entry.adds() {
@@ -119,11 +123,11 @@ fn in_force<'a>(config: &'a ConfigFacts, key: &str) -> Vec<&'a ConfigKey> {
     entries
 }
 
-fn place_of(entry: &ConfigKey) -> String {
-    place_in(&entry.source, entry.line)
+fn entry_location(entry: &ConfigKey) -> String {
+    format_location(&entry.source, entry.line)
 }
 
-fn place_in(source: &str, line: u32) -> String {
+fn format_location(source: &str, line: u32) -> String {
     if line > 0 { format!("{source}:{line}") } else { source.to_owned() }
 }
 

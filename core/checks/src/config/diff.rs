@@ -64,17 +64,23 @@ pub(crate) struct Diff<'a> {
 impl Diff<'_> {
     /// Whether the target reads this key, so that the arguments in it reach their component. Also true if that is unknown.
     pub(crate) fn is_read(&self, entry: &ConfigKey) -> bool {
-        matches!(self.fate_of_key(entry).0, Fate::Unchanged | Fate::ChangedDefault | Fate::Unknown)
+        let (fate, _) = self.fate_of_key(entry);
+        matches!(fate, Fate::Unchanged | Fate::ChangedDefault | Fate::Unknown)
     }
 
     /// Returns the entry of a later file that replaces the entry at `at`. Among files, K3s uses only the last one that sets
     /// a key without `+`. Values in the unit do not replace those of files, but are added to them
     /// (`pkg/configfilearg/parser.go` of K3s).
     pub(crate) fn replaced_by(&self, at: usize, entry: &ConfigKey) -> Option<&ConfigKey> {
-        let replaces = |later: &&ConfigKey| later.key == entry.key && is_in_file(later) && !later.append;
-        self.node.config.keys.iter().skip(at.saturating_add(1)).find(replaces).filter(|_| is_in_file(entry))
+        if !is_in_file(entry) {
+            return None;
+        }
+        let is_replacement = |later: &&ConfigKey| later.key == entry.key && is_in_file(later) && !later.append;
+        self.node.config.keys.iter().skip(at.saturating_add(1)).find(is_replacement)
     }
 
+    /// Evaluates the entry at index `at`. Returns one line for a key of K3s itself, or one for each argument and feature gate
+    /// that the entry passes to a component.
     fn lines(&self, at: usize, entry: &ConfigKey) -> Vec<ConfigLine> {
         let line = |name: String, value: String, (fate, why): (Fate, String)| ConfigLine {
             node: self.node.name.clone(),
@@ -85,9 +91,10 @@ impl Diff<'_> {
             fate,
             why,
         };
-        let key = self.fate_of_key(entry);
-        let Some(component) = component_of(&entry.key).filter(|_| self.is_read(entry)) else {
-            return vec![line(entry.key.clone(), entry.values.join(", "), key)];
+        let key_fate = self.fate_of_key(entry);
+        let component = match component_of(&entry.key) {
+            Some(component) if self.is_read(entry) => component,
+            _ => return vec![line(entry.key.clone(), entry.values.join(", "), key_fate)],
         };
         if let Some(later) = self.replaced_by(at, entry) {
             let why = replaced_text(&later.source);
@@ -137,17 +144,19 @@ impl Diff<'_> {
         if let Some(tag) = [to, from].into_iter().find(|tag| table.is_unsure(tag, key)) {
             return (Fate::Unknown, format!("Belay does not know whether {tag} has this flag"));
         }
-        let agent = self.node.role == NodeRole::Agent;
-        match (flags_after.contains(key), flags_before.contains(key), entry.source.as_str()) {
+        let is_agent = self.node.role == NodeRole::Agent;
+        let target_has_flag = flags_after.contains(key);
+        let running_has_flag = flags_before.contains(key);
+        match (target_has_flag, running_has_flag, entry.source.as_str()) {
             (true, false, "environment" | "unit") => (Fate::Unchanged, String::new()),
             // An agent does not start with an unknown key. This agent is running, so its current version accepts the key.
-            (true, false, _) if agent => (Fate::Unchanged, String::new()),
+            (true, false, _) if is_agent => (Fate::Unchanged, String::new()),
             (true, false, _) => (Fate::ChangedDefault, format!("{from} ignores it, but {to} applies it")),
             (true, true, _) => self.fate_of_known_flag("k3s", key),
             (false, _, "environment") => (Fate::Ignored, "K3s has no flag that reads this variable".to_owned()),
             (false, _, "unit") => (Fate::Fatal, format!("{to} does not recognise it and refuses to start")),
             // A server removes unknown keys of its files before it parses them. An agent does not.
-            (false, _, _) if agent => {
+            (false, _, _) if is_agent => {
                 (Fate::Fatal, format!("the agent of {to} does not recognise it and refuses to start"))
             }
             (false, true, _) => {

@@ -77,17 +77,17 @@ pub fn config_fix(node: &NodeFacts, from: &K3sVersion, to: &K3sVersion, knowledg
 
 /// Chooses a path that no file has yet. Returns `None` if the configuration is not in local files.
 fn drop_in_path(node: &NodeFacts, to: &K3sVersion) -> Option<String> {
-    let named = |source: &str| {
+    let config_path_in = |source: &str| {
         let mut entries = node.config.keys.iter().rev();
         entries.find(|entry| entry.key == "config" && entry.source == source).and_then(|entry| entry.values.last())
     };
-    let base = named("unit").or_else(|| named("environment")).map_or(CONFIG, String::as_str);
+    let base = config_path_in("unit").or_else(|| config_path_in("environment")).map_or(CONFIG, String::as_str);
     if !base.starts_with('/') {
         return None;
     }
-    let name = |again: u32| match again {
+    let name = |attempt: u32| match attempt {
         0 => format!("{base}.d/90-belay-{to}.yaml"),
-        again => format!("{base}.d/90-belay-{to}.{again}.yaml"),
+        attempt => format!("{base}.d/90-belay-{to}.{attempt}.yaml"),
     };
     (0..100).map(name).find(|path| !node.config.files.contains(path))
 }
@@ -110,12 +110,12 @@ impl FixBuilder<'_> {
         let rule = self.rule_of_key(&entry.key, fate);
         let reason = |why: String| Reason { what: entry.key.clone(), why, rule: rule.clone() };
         let mut reasons = Vec::new();
-        let mut stuck: Option<String> = None;
+        let mut manual_fix_reason: Option<String> = None;
         if entry.values.iter().any(|value| value.contains(MASKED)) {
-            stuck = Some(format!("{why}; its value is a secret, so move it yourself"));
+            manual_fix_reason = Some(format!("{why}; its value is a secret, so move it yourself"));
         }
         let later = self.diff.replaced_by(at, entry).map(|later| later.source.clone());
-        if let (Fate::Ignored, _) | (_, Some(_)) = (fate, &later) {
+        if fate == Fate::Ignored || later.is_some() {
             // This entry currently has no effect. Its successor would have one, so do not propose it.
             reasons.push(reason(match later {
                 Some(later) => replaced_text(&later),
@@ -129,20 +129,20 @@ impl FixBuilder<'_> {
             }));
         } else {
             for value in &entry.values {
-                if stuck.is_some() {
+                if manual_fix_reason.is_some() {
                     break;
                 }
                 let Some(replacement) = self.diff.knowledge.replacements.replacement_for("k3s", &entry.key, value)
                 else {
-                    stuck = Some(why.clone());
+                    manual_fix_reason = Some(why.clone());
                     break;
                 };
                 let reason = reason(replacement.why.clone());
-                stuck = self.add_successor(replacement, value, reason.clone()).err();
+                manual_fix_reason = self.add_successor(replacement, value, reason.clone()).err();
                 reasons.push(reason);
             }
         }
-        if let Some(why) = stuck {
+        if let Some(why) = manual_fix_reason {
             self.leave_to_user(entry, &entry.values.join(", "), fate, reason(why));
             return;
         }
@@ -197,7 +197,7 @@ impl FixBuilder<'_> {
         let Some(path) = &self.path else { return false };
         let Some((dir, name)) = path.rsplit_once('/') else { return false };
         match file.and_then(|file| file.rsplit_once('/')) {
-            Some((there, other)) if there == dir => other < name,
+            Some((file_dir, file_name)) if file_dir == dir => file_name < name,
             // `file` is `config.yaml` itself, which K3s reads before all drop-ins.
             _ => true,
         }

@@ -45,17 +45,17 @@ fn hunk_line(out: &mut String, sign: char, line: &str) {
 
 /// Returns the lines of the edited key with its values.
 fn lines_of_key<'a>(file: &str, lines: &[&'a str], edit: &ConfigEdit) -> Result<Vec<&'a str>, PatchError> {
-    let other = || PatchError::OtherKey { file: file.to_owned(), line: edit.line, key: edit.key.clone() };
-    let unusual = || PatchError::Unusual { file: file.to_owned(), key: edit.key.clone() };
-    let at = usize::try_from(edit.line).ok().and_then(|line| line.checked_sub(1)).ok_or_else(other)?;
+    let other_key_error = || PatchError::OtherKey { file: file.to_owned(), line: edit.line, key: edit.key.clone() };
+    let unusual_error = || PatchError::Unusual { file: file.to_owned(), key: edit.key.clone() };
+    let at = usize::try_from(edit.line).ok().and_then(|line| line.checked_sub(1)).ok_or_else(other_key_error)?;
     let mut rest = lines.iter().skip(at).copied();
-    let head = rest.next().ok_or_else(other)?;
-    let value = value_of(head, &edit.key).ok_or_else(other)?;
+    let head = rest.next().ok_or_else(other_key_error)?;
+    let value = value_of(head, &edit.key).ok_or_else(other_key_error)?;
     let mut block = vec![head];
     block.extend(rest.take_while(|line| continues_key(line)));
     // Blank lines and comments after the last value belong to the next key.
-    let belongs = |line: &&str| !line.trim().is_empty() && !line.trim_start().starts_with('#');
-    let length = block.iter().rposition(belongs).map_or(1, |last| last.saturating_add(1));
+    let has_content = |line: &&str| !line.trim().is_empty() && !line.trim_start().starts_with('#');
+    let length = block.iter().rposition(has_content).map_or(1, |last| last.saturating_add(1));
     block.truncate(length);
     // Reject an unclosed bracket, because the value continues after these lines. Also reject anchors and aliases, because other
     // keys depend on them.
@@ -63,7 +63,7 @@ fn lines_of_key<'a>(file: &str, lines: &[&'a str], edit: &ConfigEdit) -> Result<
     let text: String = block.concat();
     let is_open = value.starts_with('[') && !text.contains(']');
     let has_anchor = value.starts_with(['&', '*', '!', '{']) || text.contains("- &") || text.contains("- *");
-    if is_open || has_anchor { Err(unusual()) } else { Ok(block) }
+    if is_open || has_anchor { Err(unusual_error()) } else { Ok(block) }
 }
 
 /// Returns the rest of a line that begins with `key:` or `key+:`.

@@ -38,17 +38,17 @@ impl Finding {
     /// Returns the file and line if the evidence ends with a location, such as `(/etc/rancher/k3s/config.yaml:3)` on a node, or
     /// `(deploy/web.yaml:3)` relative to the directory in which the user ran Belay.
     #[must_use]
-    pub fn place_in_evidence(seen: &str) -> Option<(&str, u32)> {
-        let inner = seen.strip_suffix(')')?;
-        let mut open = 1_u32;
+    pub fn place_in_evidence(evidence: &str) -> Option<(&str, u32)> {
+        let inner = evidence.strip_suffix(')')?;
+        let mut depth = 1_u32;
         // The file name may contain parentheses, so search for the one that matches the closing parenthesis.
         let begin = inner.char_indices().rev().find_map(|(at, c)| {
             match c {
-                ')' => open = open.saturating_add(1),
-                '(' => open = open.saturating_sub(1),
+                ')' => depth = depth.saturating_add(1),
+                '(' => depth = depth.saturating_sub(1),
                 _ => {}
             }
-            (open == 0).then(|| at.saturating_add(1))
+            (depth == 0).then(|| at.saturating_add(1))
         })?;
         let (file, line) = inner.get(begin..)?.rsplit_once(':')?;
         let line = line.parse().ok().filter(|line| *line > 0)?;
@@ -98,7 +98,8 @@ pub fn only_lack_facts(findings: &[Finding]) -> bool {
     // Retrying does not help if the information is missing from the tables.
     let may_be_read =
         |it: &Finding| it.verdict == Verdict::Unknown && it.missing.first().is_none_or(|fact| !is_from_tables(fact));
-    blocks(findings) && findings.iter().all(|it| may_be_read(it) || !blocks(std::slice::from_ref(it)))
+    let is_blocker = |finding: &&Finding| finding.accepted.is_none() && finding.severity == Severity::Block;
+    blocks(findings) && findings.iter().filter(is_blocker).all(may_be_read)
 }
 
 /// Returns the worst severity among the findings that nobody accepted.

@@ -119,18 +119,21 @@ impl Knowledge {
     }
 
     /// Records the exact component versions that a release reports.
-    pub fn learn_contents(&mut self, tag: &K3sVersion, told: &Contents) {
+    pub fn learn_contents(&mut self, tag: &K3sVersion, reported: &Contents) {
         if let Some(floor) = &mut self.floor {
-            floor.learn_contents(tag, told);
+            floor.learn_contents(tag, reported);
         }
-        self.releases.learn_contents(tag, told);
+        self.releases.learn_contents(tag, reported);
     }
 
     /// Returns the rule with this id, or the rule that replaces it.
     #[must_use]
     pub fn rule(&self, id: &str) -> Option<&Rule> {
         let find = |id: &str| self.rules.iter().find(|rule| rule.id == id).map(Arc::as_ref);
-        find(id).or_else(|| find(ADVISORY_OPENED).filter(|_| RETIRED.contains(&id)))
+        match find(id) {
+            None if RETIRED.contains(&id) => find(ADVISORY_OPENED),
+            rule => rule,
+        }
     }
 
     /// Returns the rule ids that the user probably meant: up to five that contain `text`, or otherwise the most similar one.

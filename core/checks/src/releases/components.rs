@@ -62,8 +62,8 @@ impl fmt::Display for Components {
             ("containerd", &self.containerd),
             ("kine", &self.kine),
         ];
-        let told =
+        let descriptions =
             all.map(|(name, version)| format!("{name} {}", version.as_deref().unwrap_or("of an unknown version")));
-        f.write_str(&told.join(", "))
+        f.write_str(&descriptions.join(", "))
     }
 }

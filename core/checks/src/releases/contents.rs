@@ -29,7 +29,7 @@ impl Contents {
     /// Reads the versions from the release itself: the build info in its binary, and the lines of its `k3s-images.txt`.
     #[must_use]
     pub fn of_release(binary: Option<&Components>, images: &[String]) -> Self {
-        let built = binary.into_iter().flat_map(|binary| {
+        let from_binary = binary.into_iter().flat_map(|binary| {
             [
                 (AdvisoryComponent::Etcd, &binary.etcd),
                 (AdvisoryComponent::Containerd, &binary.containerd),
@@ -37,13 +37,13 @@ impl Contents {
                 (AdvisoryComponent::Flannel, &binary.flannel),
             ]
         });
-        let built = built.filter_map(|(component, text)| Some((component, text.as_deref()?)));
-        let listed = AdvisoryComponent::ALL
+        let from_binary = from_binary.filter_map(|(component, text)| Some((component, text.as_deref()?)));
+        let from_images = AdvisoryComponent::ALL
             .into_iter()
             .filter_map(|component| Some((component, images.iter().find_map(|image| component.tag_in(image))?)));
         Self(
-            built
-                .chain(listed)
+            from_binary
+                .chain(from_images)
                 .filter_map(|(component, text)| Some((component, Version::of_component(text)?)))
                 .collect(),
         )
@@ -51,12 +51,12 @@ impl Contents {
 
     /// The versions that can be derived from the tag, and the etcd version that the component table lists for it.
     pub(crate) fn of_tag(tag: &K3sVersion, etcd: Option<&str>) -> Self {
-        let own = [
+        let from_tag = [
             (AdvisoryComponent::K3s, Version::of_k3s(tag)),
             (AdvisoryComponent::Kubernetes, Version::of_kubernetes(tag)),
         ];
         let etcd = etcd.and_then(Version::of_component).map(|version| (AdvisoryComponent::Etcd, version));
-        Self(own.into_iter().chain(etcd).collect())
+        Self(from_tag.into_iter().chain(etcd).collect())
     }
 
     /// Overrides these versions with those of a more reliable source.

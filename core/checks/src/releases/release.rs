@@ -211,10 +211,12 @@ impl Releases {
         self.minor.iter().find(|minor| tag.major == 1 && minor.minor == tag.minor)
     }
 
+    /// Whether the tables have the components and known problems of `tag`, and not only its name.
     fn knows(&self, tag: &K3sVersion) -> bool {
         self.lists(tag) && !self.may_be_newer(tag)
     }
 
+    /// Whether `tag` is a final release between the first and the latest release of a minor in the tables.
     fn lists(&self, tag: &K3sVersion) -> bool {
         let covered = |minor: &Minor| minor.first <= *tag && *tag <= minor.latest;
         tag.pre.is_none() && tag.k3s.is_some() && self.minor_of(tag).is_some_and(covered)
@@ -240,8 +242,11 @@ impl Releases {
 
     /// For a tag that the tables lack, the version in the newest release before it.
     fn inherited(&self, name: ComponentName, tag: &K3sVersion) -> Option<&str> {
-        let before = self.component.iter().filter(|component| component.name == name && component.from <= *tag);
-        let newest = before.max_by_key(|component| &component.from).filter(|_| tag.major == 1 && !self.knows(tag));
+        if tag.major != 1 || self.knows(tag) {
+            return None;
+        }
+        let earlier = self.component.iter().filter(|component| component.name == name && component.from <= *tag);
+        let newest = earlier.max_by_key(|component| &component.from);
         newest.map(|component| component.version.as_str())
     }
 
@@ -252,19 +257,19 @@ impl Releases {
     }
 
     /// Records the contents that a release reports. They override the tables, because it may be a custom build.
-    pub(crate) fn learn_contents(&mut self, tag: &K3sVersion, told: &Contents) {
+    pub(crate) fn learn_contents(&mut self, tag: &K3sVersion, reported: &Contents) {
         let before = self.contents.remove(tag).unwrap_or_default();
-        if before.contradicts(told) {
+        if before.contradicts(reported) {
             self.unlike_tables.insert(tag.clone());
         }
-        self.contents.insert(tag.clone(), before.overruled_by(told));
+        self.contents.insert(tag.clone(), before.overruled_by(reported));
     }
 
     /// Returns the exact versions of the components of `tag`, as far as they are known.
     #[must_use]
     pub fn contents(&self, tag: &K3sVersion) -> Contents {
-        let least = Contents::of_tag(tag, self.component(ComponentName::Etcd, tag));
-        self.contents.get(tag).into_iter().fold(least, Contents::overruled_by)
+        let from_tag = Contents::of_tag(tag, self.component(ComponentName::Etcd, tag));
+        self.contents.get(tag).into_iter().fold(from_tag, Contents::overruled_by)
     }
 
     /// Returns the newest tag of every minor in the tables, oldest minor first.
@@ -277,10 +282,10 @@ impl Releases {
     #[must_use]
     pub fn builds(&self) -> BTreeSet<&K3sVersion> {
         let listed = self.minor.iter().flat_map(|minor| &minor.builds);
-        let ends = self.minor.iter().flat_map(|minor| [&minor.first, &minor.latest]);
-        let begun = self.component.iter().map(|component| &component.from);
+        let first_and_latest = self.minor.iter().flat_map(|minor| [&minor.first, &minor.latest]);
+        let component_changes = self.component.iter().map(|component| &component.from);
         let newer = self.learned.keys().filter(|tag| self.is_newer_release(tag));
-        listed.chain(ends).chain(begun).filter(|tag| self.exists(tag)).chain(newer).collect()
+        listed.chain(first_and_latest).chain(component_changes).filter(|tag| self.exists(tag)).chain(newer).collect()
     }
 
     /// Whether `tag` may be a release. If the tables do not list the builds of a minor, this is true for every tag that they

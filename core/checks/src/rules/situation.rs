@@ -51,17 +51,18 @@ impl<'a> Situation<'a> {
 
     /// Returns the first part of `path` that is missing, such as `node.datastore` for `node.datastore.size`.
     pub(crate) fn missing(&self, path: &[String]) -> Option<String> {
-        if let Some(outer) = self.outer.filter(|_| path.first().is_some_and(|name| self.facts.get(name).is_none())) {
+        let is_inherited = path.first().is_some_and(|name| self.facts.get(name).is_none());
+        if is_inherited && let Some(outer) = self.outer {
             return outer.missing(path);
         }
-        let mut at = &self.facts;
-        let mut seen = Vec::new();
+        let mut current = &self.facts;
+        let mut prefix = Vec::new();
         for part in path {
-            seen.push(part.as_str());
-            match at {
+            prefix.push(part.as_str());
+            match current {
                 Json::Object(members) => match members.get(part) {
-                    Some(member) => at = member,
-                    None => return Some(seen.join(".")),
+                    Some(member) => current = member,
+                    None => return Some(prefix.join(".")),
                 },
                 _ => return None,
             }

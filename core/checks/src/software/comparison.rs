@@ -80,9 +80,10 @@ impl Comparison {
         for add_on in software.add_ons.iter().flatten() {
             found.add_add_on(add_on, from.minor, to.minor, knowledge);
         }
-        let of_k3s: BTreeSet<&str> = cluster.charts.iter().flatten().filter_map(|it| it.release.as_deref()).collect();
+        let helm_controller_releases: BTreeSet<&str> =
+            cluster.charts.iter().flatten().filter_map(|it| it.release.as_deref()).collect();
         for release in software.helm_releases.iter().flatten().filter(|it| !it.kube_version.is_empty()) {
-            found.add_release(release, from, &hops, &of_k3s);
+            found.add_release(release, from, &hops, &helm_controller_releases);
         }
         found
     }
@@ -100,11 +101,12 @@ impl Comparison {
 
     /// Without a cluster, the upgrade starts at the minor version before the target.
     fn add_folder_images(&mut self, folder: &ManifestFolder, from: u32, to: u32, knowledge: &Knowledge) {
-        for add_on in recognise(&folder.images, knowledge).0 {
+        let (add_ons, _) = recognise(&folder.images, knowledge);
+        for add_on in add_ons {
             let result = AddOnResult::of(&add_on, from.min(to.saturating_sub(1)), to, knowledge);
-            let with_place = |says: String| format!("{says} ({})", add_on.workload);
-            self.folder_outdated.extend(result.outdated.map(with_place));
-            self.folder_unjudged.extend(result.untested.map(with_place).into_iter().chain(result.unjudged));
+            let with_workload = |text: String| format!("{text} ({})", add_on.workload);
+            self.folder_outdated.extend(result.outdated.map(with_workload));
+            self.folder_unjudged.extend(result.untested.map(with_workload).into_iter().chain(result.unjudged));
         }
     }
 
@@ -113,7 +115,7 @@ impl Comparison {
         release: &ReleaseChart,
         from: &K3sVersion,
         hops: &BTreeSet<&K3sVersion>,
-        of_k3s: &BTreeSet<&str>,
+        helm_controller_releases: &BTreeSet<&str>,
     ) {
         let ReleaseChart { namespace, name, chart, version, kube_version, .. } = release;
         let name = format!("{namespace}/{name}");
@@ -122,8 +124,10 @@ impl Comparison {
             return self.unjudged.push(format!("{seen}, which Belay cannot parse"));
         };
         // If Helm refuses the chart already, the upgrade changes nothing.
-        if let Some(hop) = hops.iter().find(|hop| !range.admits(hop)).filter(|_| range.admits(from)) {
-            let has_helm_chart = of_k3s.contains(name.as_str());
+        if range.admits(from)
+            && let Some(hop) = hops.iter().find(|hop| !range.admits(hop))
+        {
+            let has_helm_chart = helm_controller_releases.contains(name.as_str());
             self.refusing.push(Refusing { has_helm_chart, seen: format!("{seen}, which excludes {hop}") });
         }
     }

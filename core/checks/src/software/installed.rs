@@ -51,6 +51,7 @@ impl InstalledSoftware {
     }
 }
 
+/// Returns the add-ons that Belay recognises among `images`, and the remaining images.
 pub(crate) fn recognise(images: &[WorkloadImage], knowledge: &Knowledge) -> (Vec<InstalledAddOn>, Vec<WorkloadImage>) {
     let (mut add_ons, mut others) = (Vec::new(), Vec::new());
     for image in images {

@@ -30,6 +30,7 @@ enum Operator {
 struct Pattern {
     /// Omitted numbers are 0.
     numbers: [u64; 3],
+    /// How many numbers were written before the first wildcard: 2 for `1.35` and for `1.35.x`.
     given: usize,
     stage: Stage,
 }
@@ -111,22 +112,26 @@ impl Operator {
 
     /// The major of `version` is never 0, for which `^` would have further rules.
     fn holds(self, version: &Pattern, pattern: &Pattern) -> bool {
-        let first =
+        let compare_first =
             |count: usize| -> Ordering { version.numbers.iter().take(count).cmp(pattern.numbers.iter().take(count)) };
-        let exactly = first(3).then_with(|| version.stage.cmp(&pattern.stage));
+        let exact_order = compare_first(3).then_with(|| version.stage.cmp(&pattern.stage));
         // `1.35` matches all its patch releases: 1.35.9 is neither greater than it nor different from it.
-        let roughly = if matches!(pattern.given, 1 | 2) { first(pattern.given) } else { exactly };
+        let wildcard_order = if matches!(pattern.given, 1 | 2) { compare_first(pattern.given) } else { exact_order };
         match self {
-            Self::Below => exactly.is_lt(),
-            Self::AtLeast => exactly.is_ge(),
-            Self::Above => roughly.is_gt(),
-            Self::AtMost => roughly.is_le(),
-            Self::NotEqual => roughly.is_ne() || (pattern.given == 2 && version.stage != pattern.stage),
-            Self::Equal => exactly.is_ge() && first(pattern.given).is_eq() && (pattern.given < 3 || exactly.is_eq()),
+            Self::Below => exact_order.is_lt(),
+            Self::AtLeast => exact_order.is_ge(),
+            Self::Above => wildcard_order.is_gt(),
+            Self::AtMost => wildcard_order.is_le(),
+            Self::NotEqual => wildcard_order.is_ne() || (pattern.given == 2 && version.stage != pattern.stage),
+            Self::Equal => {
+                exact_order.is_ge()
+                    && compare_first(pattern.given).is_eq()
+                    && (pattern.given < 3 || exact_order.is_eq())
+            }
             // Helm treats this pattern as a wildcard.
             Self::SameMinor if pattern.given == 3 && pattern.numbers == [0; 3] => true,
-            Self::SameMinor => exactly.is_ge() && first(pattern.given.min(2)).is_eq(),
-            Self::SameMajor => exactly.is_ge() && first(1).is_eq(),
+            Self::SameMinor => exact_order.is_ge() && compare_first(pattern.given.min(2)).is_eq(),
+            Self::SameMajor => exact_order.is_ge() && compare_first(1).is_eq(),
         }
     }
 }
@@ -162,7 +167,8 @@ impl Identifier {
         if !is_number(text) {
             return is_identifier(text).then(|| Self::Text(text.to_owned()));
         }
-        text.parse().ok().filter(|_| text == "0" || !text.starts_with('0')).map(Self::Number)
+        let has_leading_zero = text != "0" && text.starts_with('0');
+        if has_leading_zero { None } else { text.parse().ok().map(Self::Number) }
     }
 }
 

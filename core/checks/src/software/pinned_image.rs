@@ -7,7 +7,8 @@ use crate::tables::software_version::SoftwareVersion;
 /// Pairs of a major version of the chart and the oldest Traefik version that its `requirements.yaml` accepts from then on.
 const OLDEST_TRAEFIK: [(u32, (u32, u32)); 2] = [(28, (3, 0)), (40, (3, 6))];
 
-/// `from` and `to` are the major versions of the chart.
+/// Returns a sentence about the pinned Traefik image if the target's chart refuses it. `from` and `to` are the major versions of
+/// the chart before and after the upgrade.
 pub(crate) fn refused_traefik(cluster: &ClusterFacts, from: u32, to: u32) -> Option<String> {
     let (_, oldest) = OLDEST_TRAEFIK.into_iter().rfind(|(chart, _)| from < *chart && *chart <= to)?;
     let values = cluster.chart_values.as_ref()?.iter().find(|values| values.chart == "traefik")?;

@@ -29,15 +29,16 @@ impl KnownAddOn {
 
     pub(crate) fn runs_as(&self, image: &WorkloadImage) -> bool {
         // Rancher's mirrored images have the original path in a single segment, as in `rancher/mirrored-calico-node`.
-        let copy = image.name.rsplit('/').next().filter(|last| last.starts_with("mirrored-"));
-        self.images.iter().any(|end| {
-            image.name.strip_suffix(end.as_str()).is_some_and(|before| before.is_empty() || before.ends_with('/'))
-                || copy.is_some_and(|copy| copy.ends_with(&format!("-{}", end.replace('/', "-"))))
+        let mirrored_name = image.name.rsplit('/').next().filter(|last| last.starts_with("mirrored-"));
+        self.images.iter().any(|suffix| {
+            image.name.strip_suffix(suffix.as_str()).is_some_and(|before| before.is_empty() || before.ends_with('/'))
+                || mirrored_name
+                    .is_some_and(|mirrored_name| mirrored_name.ends_with(&format!("-{}", suffix.replace('/', "-"))))
         })
     }
 
     pub(crate) fn version_in(&self, image: &WorkloadImage) -> Option<SoftwareVersion> {
-        let of_tag = SoftwareVersion::parse(&image.tag).filter(|_| !self.label_only);
+        let of_tag = if self.label_only { None } else { SoftwareVersion::parse(&image.tag) };
         of_tag.or_else(|| SoftwareVersion::parse(image.version_label.as_deref()?))
     }
 }

@@ -55,9 +55,10 @@ impl TestedVersions {
     /// older than the table, the oldest listed release gives an upper bound. `None` if the version is between two rows, or after
     /// the last.
     pub(crate) fn range_of(&self, version: SoftwareVersion) -> Option<&TestedRange> {
-        let own = self.ranges.iter().filter(|it| it.version.series() == version.series() && it.version <= version);
+        let same_series =
+            self.ranges.iter().filter(|it| it.version.series() == version.series() && it.version <= version);
         let oldest = self.ranges.iter().min_by_key(|it| it.version);
-        own.max_by_key(|it| it.version).or(oldest.filter(|it| it.version > version))
+        same_series.max_by_key(|it| it.version).or(oldest.filter(|it| it.version > version))
     }
 }
 

@@ -3,7 +3,7 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 
 /// K3s generates a node password of 32 random hexadecimal digits. A password below this length must have been chosen by a person.
-const SHORTEST: usize = 16;
+const MIN_SECRET_BYTES: usize = 16;
 
 /// The key of a node's digests.
 pub(super) struct Key(Hmac<Sha256>);
@@ -11,7 +11,10 @@ pub(super) struct Key(Hmac<Sha256>);
 impl Key {
     /// The secret has another purpose, so the digests use a derived key that is used for nothing else.
     pub(super) fn derived_from(secret: &[u8]) -> Option<Self> {
-        let secret = Some(secret.trim_ascii()).filter(|secret| secret.len() >= SHORTEST)?;
+        let secret = secret.trim_ascii();
+        if secret.len() < MIN_SECRET_BYTES {
+            return None;
+        }
         let key = Hmac::<Sha256>::new_from_slice(secret).ok()?.chain_update(b"belay config export").finalize();
         Hmac::new_from_slice(&key.into_bytes()).ok().map(Self)
     }

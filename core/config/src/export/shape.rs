@@ -35,9 +35,9 @@ impl Shape {
             }
             Self::Units => value.split(' ').all(|unit| unit.contains(['.', '/']) && are_words(unit)),
             Self::Address => {
-                let place = value.strip_prefix("https://").or_else(|| value.strip_prefix("http://")).unwrap_or(value);
-                let place = place.strip_suffix('/').unwrap_or(place);
-                is_host(place.strip_suffix("/v2").unwrap_or(place))
+                let address = value.strip_prefix("https://").or_else(|| value.strip_prefix("http://")).unwrap_or(value);
+                let address = address.strip_suffix('/').unwrap_or(address);
+                is_host(address.strip_suffix("/v2").unwrap_or(address))
             }
         }
     }

@@ -7,12 +7,15 @@ use crate::encoding::decoded;
 use crate::value::{Value, resolved};
 
 /// Parsing a larger file could exhaust the memory of a small node.
-const LARGEST: usize = 4 * 1024 * 1024;
-const DEPTH: usize = 100;
+const MAX_FILE_BYTES: usize = 4 * 1024 * 1024;
+const MAX_DEPTH: usize = 100;
 
 /// The documents that are not empty. `None` if the file is too large, is not YAML, or repeats a key.
 pub(super) fn documents(bytes: &[u8]) -> Option<Vec<Tree>> {
-    let text = decoded(Some(bytes).filter(|bytes| bytes.len() <= LARGEST)?)?;
+    if bytes.len() > MAX_FILE_BYTES {
+        return None;
+    }
+    let text = decoded(bytes)?;
     let mut options = Options::default();
     options.emit_comments = false;
     let mut events = Parser::new_from_str_with_options(&text, options);
@@ -21,7 +24,12 @@ pub(super) fn documents(bytes: &[u8]) -> Option<Vec<Tree>> {
         match next(&mut events)? {
             Event::StreamEnd => return Some(documents),
             Event::StreamStart | Event::DocumentStart(..) | Event::DocumentEnd => {}
-            event => documents.extend(Some(tree(event, &mut events, 0)?).filter(|tree| !tree.is_null())),
+            event => {
+                let document = tree(event, &mut events, 0)?;
+                if !document.is_null() {
+                    documents.push(document);
+                }
+            }
         }
     }
 }
@@ -33,7 +41,11 @@ fn next<'a>(events: &mut Parser<'a, StrInput<'a>>) -> Option<Event<'a>> {
 /// A value that JSON cannot represent becomes a map with the key `!`. Aliases are not expanded, so that a small file cannot grow
 /// without bounds.
 fn tree<'a>(event: Event<'a>, events: &mut Parser<'a, StrInput<'a>>, depth: usize) -> Option<Tree> {
-    let depth = Some(depth + 1).filter(|depth| *depth <= DEPTH)?;
+    let depth = depth + 1;
+    if depth > MAX_DEPTH {
+        return None;
+    }
+    // Reads the next element. Returns `Some(None)` at the event `end`, and `None` on an error.
     let mut next_before = |end: Event<'a>| match next(events)? {
         event if event == end => Some(None),
         event => tree(event, events, depth).map(Some),

@@ -6,12 +6,14 @@ use super::{Export, Place, harmless};
 impl Export {
     /// Adds the directives of a file. Directives with the same name keep their order, because an empty one resets the earlier ones.
     pub fn add_unit_file(&mut self, path: &str, text: &str) {
-        let (section, mut header) = (&format!("unit {path}"), String::new());
+        let section = &format!("unit {path}");
+        let mut header = String::new();
         for line in joined_lines(text) {
             if let Some(name) = line.strip_prefix('[').and_then(|line| line.strip_suffix(']')) {
                 name.clone_into(&mut header);
             } else if let Some((directive, value)) = line.split_once('=') {
-                let (directive, shape) = (directive.trim(), harmless::directive(directive.trim()));
+                let directive = directive.trim();
+                let shape = harmless::directive(directive);
                 let is_plain = is_directive_name(&header) && (shape.is_some() || is_directive_name(directive));
                 self.add(Place { section, name: &format!("{header}.{directive}"), is_plain }, shape, value.trim());
             } else {

@@ -66,18 +66,18 @@ impl FixBuilder<'_> {
     /// Decides about each gate in `feature-gates=A=true,B=false`.
     fn sift_gates(&mut self, entry: &ConfigKey, argument: &str, value: &str, sifted: &mut Sifted) {
         let mut keep = Vec::new();
-        let before = sifted.reasons.len();
+        let reasons_before = sifted.reasons.len();
         for gate in value.split(',').filter(|gate| !gate.trim().is_empty()) {
-            let (name, on) = gate.split_once('=').unwrap_or((gate, "true"));
-            let (name, on) = (name.trim(), on.trim());
-            let (fate, why) = self.diff.fate_of_gate(name, on);
+            let (name, gate_value) = gate.split_once('=').unwrap_or((gate, "true"));
+            let (name, gate_value) = (name.trim(), gate_value.trim());
+            let (fate, why) = self.diff.fate_of_gate(name, gate_value);
             if !needs_fix(fate) {
                 keep.push(gate);
                 continue;
             }
             let rule = self.rule_of_gate(name);
             let reason = |why: String| Reason { what: format!("{}: feature-gates: {name}", entry.key), why, rule };
-            if is_on(on) {
+            if is_on(gate_value) {
                 let why =
                     "Kubernetes now always has this feature, or has dropped it, so the feature gate is not needed";
                 sifted.reasons.push(reason(why.to_owned()));
@@ -85,10 +85,10 @@ impl FixBuilder<'_> {
                 // The gate turns a feature off. Without it, the running version may turn the feature on.
                 keep.push(gate);
                 let why = format!("{why}; without this feature gate, the feature that it turns off may be active");
-                self.leave_to_user(entry, on, fate, reason(why));
+                self.leave_to_user(entry, gate_value, fate, reason(why));
             }
         }
-        if sifted.reasons.len() == before {
+        if sifted.reasons.len() == reasons_before {
             sifted.keep.push(argument.to_owned());
             return;
         }
@@ -110,7 +110,7 @@ impl FixBuilder<'_> {
     ) -> Result<(), String> {
         let Some(key) = &replacement.key else { return Ok(()) };
         let value = replacement.value.as_deref().unwrap_or(value);
-        let wanted = format!("write `{key}: {value}` in its place");
+        let instruction = format!("write `{key}: {value}` in its place");
         for tag in [self.diff.from, self.diff.to] {
             if !self.diff.has_flag(tag, key) {
                 return Err(format!(
@@ -119,34 +119,37 @@ impl FixBuilder<'_> {
             }
         }
         if self.path.is_none() {
-            return Err(format!("{wanted} yourself: the configuration is not a local file"));
+            return Err(format!("{instruction} yourself: the configuration is not a local file"));
         }
         let node = self.diff.node;
-        let set: Vec<&ConfigKey> = node.config.keys.iter().filter(|entry| entry.key == *key).collect();
+        let existing_entries: Vec<&ConfigKey> = node.config.keys.iter().filter(|entry| entry.key == *key).collect();
         // If both the files and the unit have a list, it depends on the K3s release which of them wins.
-        if let Some(other) = set.iter().find(|entry| entry.source == "unit") {
-            return Err(format!("{wanted}, in the {} itself, which sets that key already", other.source));
+        if let Some(other) = existing_entries.iter().find(|entry| entry.source == "unit") {
+            return Err(format!("{instruction}, in the {} itself, which sets that key already", other.source));
         }
-        let files: Vec<&&ConfigKey> = set.iter().filter(|entry| is_in_file(entry)).collect();
-        if let Some(later) = files.iter().find(|entry| !self.drop_in_is_read_after(Some(&entry.source))) {
-            return Err(format!("{wanted}, in {}, which is read after any drop-in that Belay writes", later.source));
+        let file_entries: Vec<&&ConfigKey> = existing_entries.iter().filter(|entry| is_in_file(entry)).collect();
+        if let Some(later) = file_entries.iter().find(|entry| !self.drop_in_is_read_after(Some(&entry.source))) {
+            return Err(format!(
+                "{instruction}, in {}, which is read after any drop-in that Belay writes",
+                later.source
+            ));
         }
         let effective = node.config.effective(key);
-        if files.is_empty() || replacement.append {
-            if files.is_empty() || !effective.contains(&value) {
+        if file_entries.is_empty() || replacement.append {
+            if file_entries.is_empty() || !effective.contains(&value) {
                 return if replacement.append {
                     self.contents.append(key, value, reason);
                     Ok(())
                 } else {
-                    self.contents
-                        .set(key, value, reason)
-                        .map_err(|other| format!("{wanted}, though another removed setting needs `{key}: {other}`"))
+                    self.contents.set(key, value, reason).map_err(|other| {
+                        format!("{instruction}, though another removed setting needs `{key}: {other}`")
+                    })
                 };
             }
             return Ok(());
         }
         match effective.last() {
-            Some(other) if *other != value => Err(format!("remove it, or {wanted}: `{key}` is {other} already")),
+            Some(other) if *other != value => Err(format!("remove it, or {instruction}: `{key}` is {other} already")),
             _ => Ok(()),
         }
     }

@@ -1,4 +1,5 @@
-//! Adds bundles to the knowledge, within the permissions of their signers.
+//! Adds knowledge bundles (signed files with newer rules and tables) to the embedded knowledge. What a bundle may change depends
+//! on who signed it.
 
 use std::collections::BTreeSet;
 
@@ -40,29 +41,29 @@ impl Knowledge {
         self.changed = bundle.changed.clone().unwrap_or(self.changed);
         self.advisories.as_of = bundle.advisories_as_of.unwrap_or(self.advisories.as_of);
         for tested in &bundle.tested {
-            match self.tested.iter_mut().find(|own| own.id == tested.id) {
-                Some(own) if own.as_of <= tested.as_of => own.clone_from(tested),
+            match self.tested.iter_mut().find(|existing| existing.id == tested.id) {
+                Some(existing) if existing.as_of <= tested.as_of => existing.clone_from(tested),
                 Some(_) => {}
                 None => self.tested.push(tested.clone()),
             }
         }
-        let gone: BTreeSet<String> = bundle.withdrawn.iter().cloned().chain(bundle.ids()).collect();
-        self.rules.retain(|rule| !gone.contains(&rule.id));
-        self.advisories.advisory.retain(|advisory| !advisory.names().any(|name| gone.contains(name)));
-        self.releases.hazard.retain(|hazard| !gone.contains(&hazard.id));
-        self.removed.lists.remove_ids(&gone);
+        let removed_ids: BTreeSet<String> = bundle.withdrawn.iter().cloned().chain(bundle.ids()).collect();
+        self.rules.retain(|rule| !removed_ids.contains(&rule.id));
+        self.advisories.advisory.retain(|advisory| !advisory.names().any(|name| removed_ids.contains(name)));
+        self.releases.hazard.retain(|hazard| !removed_ids.contains(&hazard.id));
+        self.removed.lists.remove_ids(&removed_ids);
         (self, Vec::new(), BTreeSet::new())
     }
 
     /// Saves a copy of this knowledge in `floor`. Also returns the ids in the bundle that already exist and must be skipped.
     fn prepared_for_other_key(mut self, bundle: &Bundle) -> (Self, Vec<Clash>, BTreeSet<String>) {
-        let known = self.ids();
-        let taken: BTreeSet<String> = bundle.ids().filter(|id| known.contains(id)).collect();
+        let existing_ids = self.ids();
+        let clashing_ids: BTreeSet<String> = bundle.ids().filter(|id| existing_ids.contains(id)).collect();
         let withdrawn = bundle.withdrawn.iter().cloned().map(Clash::Withdraws);
-        let clashes = taken.iter().cloned().map(Clash::Replaces).chain(withdrawn);
+        let clashes = clashing_ids.iter().cloned().map(Clash::Replaces).chain(withdrawn);
         let clashes = clashes.chain(bundle.tables().map(Clash::Table)).collect();
         self.floor = Some(Box::new(self.clone()));
-        (self, clashes, taken)
+        (self, clashes, clashing_ids)
     }
 
     /// Adds all entries of the bundle whose ids are not in `excluded`.
@@ -94,9 +95,10 @@ impl Knowledge {
     /// does not.
     #[must_use]
     pub fn ages(&self, today: Date) -> Vec<Age> {
-        let project = self.bundles.iter().any(|bundle| bundle.signer == Signer::Project);
+        let has_project_bundle = self.bundles.iter().any(|bundle| bundle.signer == Signer::Project);
         let own_rules = &self.floor.as_deref().unwrap_or(self).rules;
-        let rules = own_rules.iter().map(|rule| (Aged::Build, rule.as_of)).max_by_key(|it| it.1).filter(|_| !project);
+        let newest_rule_date = own_rules.iter().map(|rule| rule.as_of).max();
+        let rules = if has_project_bundle { None } else { newest_rule_date.map(|date| (Aged::Build, date)) };
         let bundles = self.bundles.iter().map(|bundle| (Aged::Bundle, bundle.date));
         let tables = [(Aged::Releases, self.releases.newest_on()), (Aged::Advisories, self.advisories.as_of)];
         rules.into_iter().chain(bundles).chain(tables).filter_map(|(of, date)| Age::warning(of, date, today)).collect()

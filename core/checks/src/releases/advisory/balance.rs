@@ -1,3 +1,5 @@
+//! Compares the security advisories that affect a cluster before and after an upgrade.
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -60,15 +62,18 @@ pub struct CountedComponent {
 }
 
 impl AdvisoryBalance {
-    /// `afterwards` holds the facts from after the run, if the run has ended.
+    /// `facts_after_run` holds the facts from after the run, if the run has ended.
     pub(crate) fn new(
-        (facts, afterwards): (&Facts, Option<&Facts>),
+        (facts, facts_after_run): (&Facts, Option<&Facts>),
         (from, to): (&K3sVersion, Option<&K3sVersion>),
         (list, releases): (&Advisories, &Releases),
         list_days: i32,
     ) -> Self {
-        let (old, new) = (releases.contents(from), to.map(|to| releases.contents(to)));
-        let (mut versions, mut not_counted) = (BTreeMap::<_, (Version, Version)>::new(), Vec::new());
+        let old = releases.contents(from);
+        let new = to.map(|to| releases.contents(to));
+        // The version of each component before and after the upgrade.
+        let mut versions = BTreeMap::<_, (Version, Version)>::new();
+        let mut not_counted = Vec::new();
         for component in AdvisoryComponent::ALL {
             let (before, new) = match InUse::of(component, facts, from) {
                 InUse::No => continue,
@@ -77,8 +82,8 @@ impl AdvisoryBalance {
                 InUse::As(version) => (Some(version), new.as_ref()),
                 InUse::Pinned(version) => (Some(version), None),
             };
-            let after = match afterwards {
-                Some(facts) => running(component, facts, from, releases),
+            let after = match facts_after_run {
+                Some(facts) => version_after_run(component, facts, from, releases),
                 None => new.map_or_else(|| before.clone(), |new| new.of(component).cloned()),
             };
             match before.zip(after) {
@@ -90,14 +95,20 @@ impl AdvisoryBalance {
         let mut fates: BTreeMap<&str, (&Advisory, bool, bool)> = BTreeMap::new();
         for advisory in list.on_linux() {
             let Some((before, after)) = versions.get(&advisory.component) else { continue };
-            let (was, is) = (advisory.affects(before), advisory.affects(after));
-            if was || is {
-                let fate = fates.entry(&advisory.id).or_insert((advisory, was, is));
-                *fate = (if is { advisory } else { fate.0 }, fate.1 || was, fate.2 || is);
+            let was_affected = advisory.affects(before);
+            let is_affected = advisory.affects(after);
+            if was_affected || is_affected {
+                let (reported_entry, any_was_affected, any_is_affected) =
+                    fates.entry(&advisory.id).or_insert((advisory, false, false));
+                if is_affected {
+                    *reported_entry = advisory;
+                }
+                *any_was_affected |= was_affected;
+                *any_is_affected |= is_affected;
             }
         }
-        let with_fate = |wanted: (bool, bool)| {
-            let found = fates.values().filter(|(_, was, is)| (*was, *is) == wanted);
+        let with_fate = |affects_before: bool, affects_after: bool| {
+            let found = fates.values().filter(|(_, was, is)| (*was, *is) == (affects_before, affects_after));
             let mut found: Vec<CountedAdvisory> = found.map(|(advisory, ..)| CountedAdvisory::of(advisory)).collect();
             found.sort_by_key(|advisory| (Reverse(advisory.severity), advisory.component));
             found
@@ -109,22 +120,27 @@ impl AdvisoryBalance {
         });
         Self {
             to: to.cloned(),
-            closes: with_fate((true, false)),
-            leaves: with_fate((true, true)),
-            opens: with_fate((false, true)),
+            closes: with_fate(true, false),
+            leaves: with_fate(true, true),
+            opens: with_fate(false, true),
             counted: counted.collect(),
             not_counted,
             list_as_of: list.as_of,
             list_days,
             own_records: list.own_records,
-            seen: afterwards.is_some(),
-            unlike_tables: afterwards.is_none() && to.is_some_and(|to| releases.unlike_tables.contains(to)),
+            seen: facts_after_run.is_some(),
+            unlike_tables: facts_after_run.is_none() && to.is_some_and(|to| releases.unlike_tables.contains(to)),
         }
     }
 }
 
 /// The version of a component after a run. If a node was not upgraded, the advisories of `from` still apply.
-fn running(component: AdvisoryComponent, facts: &Facts, from: &K3sVersion, releases: &Releases) -> Option<Version> {
+fn version_after_run(
+    component: AdvisoryComponent,
+    facts: &Facts,
+    from: &K3sVersion,
+    releases: &Releases,
+) -> Option<Version> {
     let kubelets = facts.cluster.iter().flat_map(|it| &it.nodes).filter_map(|node| node.kubelet.parse().ok());
     let oldest = kubelets.chain(facts.oldest_version()).min()?.max(from.clone());
     match InUse::of(component, facts, &oldest) {

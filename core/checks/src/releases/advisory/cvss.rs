@@ -11,18 +11,22 @@ pub(super) fn rating(vector: &str) -> Option<Rating> {
     };
     let changes_scope = letter("S")? == "C";
     let (low, high) = if changes_scope { (0.68, 0.5) } else { (0.62, 0.27) };
-    let ease = 8.22
+    let exploitability = 8.22
         * weight("AV", &[("N", 0.85), ("A", 0.62), ("L", 0.55), ("P", 0.2)])?
         * weight("AC", &[("L", 0.77), ("H", 0.44)])?
         * weight("PR", &[("N", 0.85), ("L", low), ("H", high)])?
         * weight("UI", &[("N", 0.85), ("R", 0.62)])?;
-    let kept = |name| weight(name, &[("H", 0.44), ("L", 0.78), ("N", 1.0)]);
-    let lost = 1.0 - kept("C")? * kept("I")? * kept("A")?;
-    let impact = if changes_scope { 7.52 * (lost - 0.029) - 3.25 * (lost - 0.02).powi(15) } else { 6.42 * lost };
-    let score = if impact <= 0.0 { 0.0 } else { (impact + ease) * if changes_scope { 1.08 } else { 1.0 } };
+    let unaffected_share = |name| weight(name, &[("H", 0.44), ("L", 0.78), ("N", 1.0)]);
+    let impact_sub_score = 1.0 - unaffected_share("C")? * unaffected_share("I")? * unaffected_share("A")?;
+    let impact = if changes_scope {
+        7.52 * (impact_sub_score - 0.029) - 3.25 * (impact_sub_score - 0.02).powi(15)
+    } else {
+        6.42 * impact_sub_score
+    };
+    let score = if impact <= 0.0 { 0.0 } else { (impact + exploitability) * if changes_scope { 1.08 } else { 1.0 } };
     // A score is rounded up to tenths, and the ratings begin at 4.0, 7.0 and 9.0.
-    let above = [(8.9, Rating::Critical), (6.9, Rating::High), (3.9, Rating::Moderate)];
-    Some(above.into_iter().find(|(limit, _)| score > *limit).map_or(Rating::Low, |(_, rating)| rating))
+    let thresholds = [(8.9, Rating::Critical), (6.9, Rating::High), (3.9, Rating::Moderate)];
+    Some(thresholds.into_iter().find(|(limit, _)| score > *limit).map_or(Rating::Low, |(_, rating)| rating))
 }
 
 #[cfg(test)]

@@ -58,7 +58,7 @@ impl TryFrom<Written> for Advisory {
             }
         };
         let mut advisory = Self { id, aliases, component, severity, problem, affected, sources };
-        advisory.cite_if_needed();
+        advisory.add_default_sources();
         Ok(advisory)
     }
 }
@@ -90,7 +90,7 @@ impl Advisory {
             }
         }
         self.aliases.sort();
-        self.cite_if_needed();
+        self.add_default_sources();
     }
 
     /// Merges what another source reports about the same vulnerability in the same component. Nothing is removed.
@@ -110,7 +110,7 @@ impl Advisory {
     }
 
     /// If the advisory has no sources, derives links to them from its identifiers.
-    fn cite_if_needed(&mut self) {
+    fn add_default_sources(&mut self) {
         let page = |name: &String| match name.split_once('-')?.0 {
             "CVE" => Some(format!("https://nvd.nist.gov/vuln/detail/{name}")),
             "GHSA" => Some(format!("https://github.com/advisories/{name}")),

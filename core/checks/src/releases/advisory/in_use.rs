@@ -79,20 +79,22 @@ fn containerd(facts: &Facts, running: &K3sVersion) -> InUse {
         let node = facts.nodes.iter().filter(is_readable).find(|node| node.name == kube.name);
         kube.runtime.starts_with("containerd://") && (kube.runtime.contains("-k3s") || node.is_some_and(wants_bundled))
     };
-    let reporting: Vec<&KubeNode> = kube_nodes(facts).filter(|kube| !kube.runtime.is_empty()).collect();
-    if reporting.is_empty() {
+    let nodes_with_runtime: Vec<&KubeNode> = kube_nodes(facts).filter(|kube| !kube.runtime.is_empty()).collect();
+    if nodes_with_runtime.is_empty() {
         return match facts.nodes.iter().filter(is_readable).map(wants_bundled).max() {
             Some(true) => InUse::AsReleased,
             Some(false) => InUse::No,
             None => InUse::Unknown,
         };
     }
-    let bundled: Vec<&KubeNode> = reporting.into_iter().filter(has_bundled).collect();
+    let bundled: Vec<&KubeNode> = nodes_with_runtime.into_iter().filter(has_bundled).collect();
     if bundled.is_empty() {
         return InUse::No;
     }
-    let behind = bundled.iter().filter(|kube| kube.kubelet == running.tag());
-    InUse::oldest(behind.filter_map(|kube| Version::of_component(kube.runtime.strip_prefix("containerd://")?)))
+    let on_running_release = bundled.iter().filter(|kube| kube.kubelet == running.tag());
+    InUse::oldest(
+        on_running_release.filter_map(|kube| Version::of_component(kube.runtime.strip_prefix("containerd://")?)),
+    )
 }
 
 fn flannel(facts: &Facts) -> InUse {

@@ -58,14 +58,14 @@ impl Advisories {
 
     /// Adds an advisory, or adds its names and ranges to the entries that share a name with it.
     pub(crate) fn add(&mut self, new: Advisory) {
-        let (mut same, others): (Vec<Advisory>, Vec<Advisory>) =
+        let (mut same_vulnerability, others): (Vec<Advisory>, Vec<Advisory>) =
             std::mem::take(&mut self.advisory).into_iter().partition(|old| new.names().any(|name| old.has_name(name)));
         self.advisory = others;
-        same.push(new);
-        let names: Vec<String> = same.iter().flat_map(Advisory::names).cloned().collect();
-        let severity = same.iter().map(|advisory| advisory.severity).max().unwrap_or_default();
+        same_vulnerability.push(new);
+        let names: Vec<String> = same_vulnerability.iter().flat_map(Advisory::names).cloned().collect();
+        let severity = same_vulnerability.iter().map(|advisory| advisory.severity).max().unwrap_or_default();
         let mut merged: Vec<Advisory> = Vec::new();
-        for advisory in same {
+        for advisory in same_vulnerability {
             if let Some(first) = merged.iter_mut().find(|first| first.component == advisory.component) {
                 first.absorb(advisory);
                 continue;
@@ -82,15 +82,15 @@ impl Advisories {
     /// Adds OSV records, and returns how many concern a component of K3s. The other records can still provide the rating of an
     /// entry, or link two entries.
     pub fn add_osv(&mut self, records: &[OsvRecord]) -> usize {
-        let (about, others): (Vec<&OsvRecord>, Vec<&OsvRecord>) =
+        let (k3s_records, others): (Vec<&OsvRecord>, Vec<&OsvRecord>) =
             records.iter().partition(|record| !record.advisories.is_empty());
-        about.iter().flat_map(|record| &record.advisories).for_each(|advisory| self.add(advisory.clone()));
+        k3s_records.iter().flat_map(|record| &record.advisories).for_each(|advisory| self.add(advisory.clone()));
         for record in others {
             if let Some(known) = self.named(&record.names) {
                 self.add(Advisory { aliases: record.names.clone(), severity: record.severity, ..known.clone() });
             }
         }
-        about.len()
+        k3s_records.len()
     }
 
     /// Copies ratings from `other` to the entries that have none.

@@ -157,12 +157,15 @@ fn name(text: &str) -> Result<String, String> {
 /// Go's database marks the other major versions of a module as "all affected" without checking them. Such an entry is ignored if
 /// the record also states that the vulnerability was introduced in a later version.
 fn ranges_of(component: AdvisoryComponent, modules: &[Module]) -> Vec<Range> {
-    let own = || modules.iter().filter(|module| module.component == component);
-    let is_blanket = |module: &Module| module.ranges == [Range::ALL];
-    let told: Vec<&Range> = own().filter(|module| !is_blanket(module)).flat_map(|module| &module.ranges).collect();
-    let came_later = !told.is_empty() && told.iter().all(|range| range.first.is_some());
-    let mut ranges: Vec<Range> =
-        own().filter(|it| !(came_later && is_blanket(it))).flat_map(Module::in_its_major).collect();
+    let component_modules = || modules.iter().filter(|module| module.component == component);
+    let is_all_affected = |module: &Module| module.ranges == [Range::ALL];
+    let specific_ranges: Vec<&Range> =
+        component_modules().filter(|module| !is_all_affected(module)).flat_map(|module| &module.ranges).collect();
+    let has_known_start = !specific_ranges.is_empty() && specific_ranges.iter().all(|range| range.first.is_some());
+    let mut ranges: Vec<Range> = component_modules()
+        .filter(|it| !(has_known_start && is_all_affected(it)))
+        .flat_map(Module::in_its_major)
+        .collect();
     ranges.sort_by(|a, b| a.first.cmp(&b.first));
     ranges.dedup();
     ranges

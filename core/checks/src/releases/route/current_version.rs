@@ -22,9 +22,15 @@ impl CurrentVersion {
         let datastore = facts.nodes.iter().find_map(|node| node.datastore.as_ref());
         // A server with only the control plane uses the etcd of other servers, which comes with the same release.
         let is_split = facts.nodes.iter().any(NodeFacts::has_only_control_plane);
-        let kube_nodes = facts.cluster.iter().filter(|_| facts.api.is_some()).flat_map(|cluster| &cluster.nodes);
-        let reported =
-            kube_nodes.filter_map(KubeNode::reported_datastore).find(|kind| *kind != DatastoreKind::External);
+        let is_api_only = facts.api.is_some();
+        let reported = match &facts.cluster {
+            Some(cluster) if is_api_only => cluster
+                .nodes
+                .iter()
+                .filter_map(KubeNode::reported_datastore)
+                .find(|kind| *kind != DatastoreKind::External),
+            _ => None,
+        };
         Some(Self {
             tag: tag.or_else(|| facts.cluster.as_ref()?.version.clone())?,
             datastore: datastore

@@ -90,26 +90,26 @@ impl<'a> ReleaseGraph<'a> {
             return Ok(route);
         }
         let target = Build::look_up(self.releases, to, self.from.datastore);
-        let direct = self.obstacle(&self.start, &target);
-        if let Some(why) = direct.as_ref().filter(|why| why.is_final()) {
+        let direct_obstacle = self.obstacle(&self.start, &target);
+        if let Some(why) = direct_obstacle.as_ref().filter(|why| why.is_final()) {
             return Err(why.to_string());
         }
         let distances = self.distances(&target);
         if !distances.contains_key(&self.start.tag) {
-            return Err(self.why_unreachable(&target, direct.as_ref()));
+            return Err(self.why_unreachable(&target, direct_obstacle.as_ref()));
         }
-        route.not_at_once = direct.map(|why| why.to_string());
+        route.not_at_once = direct_obstacle.map(|why| why.to_string());
         let path = self.path(&target, &distances)?;
-        let below = std::iter::once(&self.start).chain(path.iter().copied());
-        for (index, (at, build)) in below.zip(path.iter().copied()).enumerate() {
+        let previous_builds = std::iter::once(&self.start).chain(path.iter().copied());
+        for (index, (previous, build)) in previous_builds.zip(path.iter().copied()).enumerate() {
             // If etcd prevents a direct upgrade from the previous release to the next hop, report that as the reason for this hop.
             let next = path.get(index.saturating_add(1));
-            let next_etcd = next.and_then(|next| match self.obstacle(at, next) {
+            let next_etcd = next.and_then(|next| match self.obstacle(previous, next) {
                 Some(Obstacle::EtcdStep { to, .. }) => Some(to.to_string()),
                 _ => None,
             });
-            let mut hop = Hop::new(at, build, build.tag == *to, next_etcd);
-            hop.avoided = self.avoided(at, build, &target, &distances);
+            let mut hop = Hop::new(previous, build, build.tag == *to, next_etcd);
+            hop.avoided = self.avoided(previous, build, &target, &distances);
             route.hops.push(hop);
         }
         Ok(route)
@@ -123,14 +123,14 @@ impl<'a> ReleaseGraph<'a> {
     ) -> Result<Vec<&'b Build>, String> {
         let distance = |build: &Build| distances.get(&build.tag).copied();
         let mut path: Vec<&Build> = Vec::new();
-        let mut at = &self.start;
-        while at.tag != target.tag {
-            let steps = self.newer.iter().filter(|build| build.tag != target.tag).chain(std::iter::once(target));
+        let mut current = &self.start;
+        while current.tag != target.tag {
+            let candidates = self.newer.iter().filter(|build| build.tag != target.tag).chain(std::iter::once(target));
             let is_nearer =
-                |build: &&Build| distance(build).is_some_and(|left| Some(left.saturating_add(1)) == distance(at));
-            let allowed = steps.filter(is_nearer).filter(|build| self.obstacle(at, build).is_none());
-            at = allowed.max_by_key(|build| &build.tag).ok_or_else(|| self.why_unreachable(target, None))?;
-            path.push(at);
+                |build: &&Build| distance(build).is_some_and(|left| Some(left.saturating_add(1)) == distance(current));
+            let allowed = candidates.filter(is_nearer).filter(|build| self.obstacle(current, build).is_none());
+            current = allowed.max_by_key(|build| &build.tag).ok_or_else(|| self.why_unreachable(target, None))?;
+            path.push(current);
         }
         Ok(path)
     }
@@ -138,24 +138,28 @@ impl<'a> ReleaseGraph<'a> {
     /// Explains why the upgrade path avoids other releases of the hop's minor: all newer ones and all bad ones.
     fn avoided(
         &self,
-        at: &Build,
+        previous: &Build,
         hop: &Build,
         target: &Build,
         distances: &BTreeMap<&K3sVersion, usize>,
     ) -> Vec<Avoided> {
-        let left = distances.get(&at.tag).copied().unwrap_or_default();
+        let hops_left = distances.get(&previous.tag).copied().unwrap_or_default();
         let same_minor =
-            |build: &&Build| build.tag.minor == hop.tag.minor && at.tag < build.tag && build.tag <= target.tag;
+            |build: &&Build| build.tag.minor == hop.tag.minor && previous.tag < build.tag && build.tag <= target.tag;
         let needs_reason = |build: &&Build| build.tag != hop.tag && (build.tag > hop.tag || build.bad.is_some());
-        let why = |build: &Build| match (self.obstacle(at, build), distances.get(&build.tag)) {
+        let why = |build: &Build| match (self.obstacle(previous, build), distances.get(&build.tag)) {
             (Some(obstacle), _) => obstacle.to_string(),
-            (None, Some(far)) if far.saturating_add(1) > left => {
-                format!("from there it takes {far} upgrades to {}, not {}", target.tag, left.saturating_sub(1))
+            (None, Some(hops_from_build)) if hops_from_build.saturating_add(1) > hops_left => {
+                format!(
+                    "from there it takes {hops_from_build} upgrades to {}, not {}",
+                    target.tag,
+                    hops_left.saturating_sub(1)
+                )
             }
             (None, _) => {
                 let obstacle = self.obstacle(build, target);
-                let no_way = || format!("there is no upgrade path from there to {}", target.tag);
-                obstacle.map_or_else(no_way, |obstacle| format!("{}: {obstacle}", target.tag))
+                let no_path_text = || format!("there is no upgrade path from there to {}", target.tag);
+                obstacle.map_or_else(no_path_text, |obstacle| format!("{}: {obstacle}", target.tag))
             }
         };
         let builds = self.newer.iter().filter(same_minor).filter(needs_reason);
@@ -179,10 +183,10 @@ impl<'a> ReleaseGraph<'a> {
     /// newest one of the running minor.
     fn nearest(&self, to: &K3sVersion) -> Option<K3sVersion> {
         let reachable = self.reachable();
-        let of_minor = |build: &&&Build| (build.tag.major, build.tag.minor) == (to.major, to.minor);
-        let below = |build: &&&Build| build.tag < *to;
-        let of_start = |build: &&&Build| build.tag.minor == self.start.tag.minor;
-        let found = reachable.iter().rfind(of_minor).or_else(|| reachable.iter().rfind(below));
-        found.or_else(|| reachable.iter().rfind(of_start)).map(|build| build.tag.clone())
+        let is_in_target_minor = |build: &&&Build| (build.tag.major, build.tag.minor) == (to.major, to.minor);
+        let is_below_target = |build: &&&Build| build.tag < *to;
+        let is_in_running_minor = |build: &&&Build| build.tag.minor == self.start.tag.minor;
+        let found = reachable.iter().rfind(is_in_target_minor).or_else(|| reachable.iter().rfind(is_below_target));
+        found.or_else(|| reachable.iter().rfind(is_in_running_minor)).map(|build| build.tag.clone())
     }
 }

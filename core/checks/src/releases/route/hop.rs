@@ -28,10 +28,10 @@ pub struct Avoided {
 }
 
 impl Hop {
-    /// `next_etcd` is the etcd version of the next hop, if etcd prevents a direct upgrade from `below` to that hop.
-    pub(super) fn new(below: &Build, build: &Build, target: bool, next_etcd: Option<String>) -> Self {
+    /// `next_etcd` is the etcd version of the next hop, if etcd prevents a direct upgrade from `previous` to that hop.
+    pub(super) fn new(previous: &Build, build: &Build, is_target: bool, next_etcd: Option<String>) -> Self {
         let minor = build.tag.minor_name();
-        let mut why = match (target, build.tag.minor == below.tag.minor) {
+        let mut why = match (is_target, build.tag.minor == previous.tag.minor) {
             (true, _) => "the target".to_owned(),
             (false, false) => {
                 format!("minor versions cannot be skipped; this is the best {minor} release on the upgrade path")
@@ -46,7 +46,7 @@ impl Hop {
         }
         Self {
             tag: build.tag.clone(),
-            etcd: build.etcd.filter(|_| !build.is_etcd_inherited).map(|etcd| etcd.to_string()),
+            etcd: if build.is_etcd_inherited { None } else { build.etcd.map(|etcd| etcd.to_string()) },
             why,
             problems: build.problems.clone(),
             avoided: Vec::new(),

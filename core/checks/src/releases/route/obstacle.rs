@@ -7,11 +7,11 @@ use super::build::{Build, Etcd};
 /// For each minor of etcd 3, the oldest version that can be upgraded to it. Before 3.5.26, an upgrade to 3.6 can bring removed
 /// members back (<https://etcd.io/blog/2025/zombie_members_upgrade/>). An upgrade to 3.7 needs at least 3.6.11
 /// (<https://etcd.io/docs/v3.7/upgrades/upgrade_3_7/>).
-const STEPS: [(u32, Etcd); 2] = [(6, Etcd(3, 5, 26)), (7, Etcd(3, 6, 11))];
+const ETCD_UPGRADE_MINIMUMS: [(u32, Etcd); 2] = [(6, Etcd(3, 5, 26)), (7, Etcd(3, 6, 11))];
 
 /// The oldest minor of etcd 3 in the release tables. An upgrade to it is allowed from an unknown etcd version, which cannot be
 /// newer.
-const OLDEST: u32 = 5;
+const OLDEST_ETCD_MINOR: u32 = 5;
 
 /// The reason why a direct upgrade is not safe. Its message describes the release to upgrade to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,16 +47,19 @@ pub(super) fn obstacle<'a>(from: &'a Build, to: &'a Build, etcd: bool) -> Option
 
 fn etcd_obstacle<'a>(from: &Build, to: &'a Build) -> Option<Obstacle<'a>> {
     let Some(new) = to.etcd else { return Some(Obstacle::EtcdUnknown { tag: &to.tag }) };
-    let least = STEPS.iter().find(|(minor, _)| (3, *minor) == (new.0, new.1)).map(|(_, least)| *least);
+    let Etcd(new_major, new_minor, _) = new;
+    let new_series = (new_major, new_minor);
+    let least = ETCD_UPGRADE_MINIMUMS.iter().find(|(minor, _)| (3, *minor) == new_series).map(|(_, least)| *least);
+    let is_next_series = |Etcd(major, minor, _): Etcd| (major, minor.saturating_add(1)) == new_series;
     match from.etcd {
         // The target's etcd version is only a lower bound, so the actual version may be any later one.
         Some(old) if new < old && to.is_etcd_inherited => None,
         Some(old) if new < old => Some(Obstacle::EtcdBackwards { from: old, to: new }),
-        Some(old) if (old.0, old.1) == (new.0, new.1) => None,
+        Some(Etcd(major, minor, _)) if (major, minor) == new_series => None,
         Some(old) if least.is_some_and(|least| old >= least) => None,
         // Belay knows of no upgrade requirements for an etcd minor that is newer than its tables.
-        Some(old) if least.is_none() && (old.0, old.1.saturating_add(1)) == (new.0, new.1) && new.1 > OLDEST => None,
-        None if (new.0, new.1) == (3, OLDEST) => None,
+        Some(old) if least.is_none() && is_next_series(old) && new_minor > OLDEST_ETCD_MINOR => None,
+        None if new_series == (3, OLDEST_ETCD_MINOR) => None,
         old => Some(Obstacle::EtcdStep { from: old, to: new, least }),
     }
 }
