@@ -25,8 +25,8 @@ use belay_steps::BootProof;
 use belay_wire::{BackupReceipt, CLONE_UNIT, Fault, FaultKind};
 
 use crate::backups::stored_cluster::StoredCluster;
-use crate::facts::log::{NOTHING_SAID, last_words_since};
-use crate::facts::unit::{Unit, command, daemon_reload, pause_after_look, queue, reset_failed};
+use crate::facts::log::{EMPTY_LOG, last_log_error_since};
+use crate::facts::unit::{Unit, command, daemon_reload, pause_after_poll, queue, reset_failed};
 use crate::files::fault::{Attempt as _, failed, fault};
 use crate::files::node_paths::NodePaths;
 use crate::node::step::Step;
@@ -45,19 +45,19 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Starts the K3s in the backup of this run, and verifies that it came up with the data of the backup. Removes the clone in either case.
 pub(crate) fn boot(step: &mut Step<'_>, receipt: &BackupReceipt) -> Result<BootProof, Fault> {
-    let held = HeldClone::take(step.places)?;
+    let clone_guard = HeldClone::take(step.places)?;
     let original = Original::live(step)?;
     let Started { files, cluster, took } = make_and_start(step, &original, receipt, step.mutation.deadline)?;
     stop(step.places)?;
     let after = files.datastore()?;
-    let revision = after.revision().attempt(unread)?;
+    let revision = after.revision().attempt(unreadable_datastore)?;
     // If K3s does not find the data, it creates a new cluster, which also starts successfully.
-    if revision <= receipt.revision || StoredCluster::read(&after).attempt(unread)?.id != cluster.id {
+    if revision <= receipt.revision || StoredCluster::read(&after).attempt(unreadable_datastore)?.id != cluster.id {
         return Err(failed("K3s started, but not with the data of the backup"));
     }
-    let keys = after.keys().attempt(unread)?;
+    let keys = after.keys().attempt(unreadable_datastore)?;
     drop(after);
-    held.remove()?;
+    clone_guard.remove()?;
     Ok(BootProof { version: step.target().old_version.to_string(), took, revision, keys })
 }
 
@@ -76,10 +76,10 @@ pub(crate) fn make_and_start(
     lifetime: Span,
 ) -> Result<Started, Fault> {
     let cluster = Original::cluster_in(step, receipt)?;
-    let own = original.node_in(step.places, &cluster);
-    let files = CloneFiles::make(step, original, &own.name, receipt)?;
+    let node = original.node_in(step.places, &cluster);
+    let files = CloneFiles::make(step, original, &node.name, receipt)?;
     mount_points::remember_missing(step.places, files.mounts.iter().chain(&files.named).map(|(_, at)| at.as_path()))?;
-    launch::write(step, original, &files, &own)?;
+    launch::write(step, original, &files, &node)?;
     unit::write(step, &files, lifetime)?;
     // systemd reads a new unit at its first use. A reload can take GPUs and other devices from running containers.
     let loaded = Unit::show(step.places, CLONE_UNIT)?;
@@ -92,7 +92,7 @@ pub(crate) fn make_and_start(
     Ok(Started { files, cluster, took })
 }
 
-fn unread() -> &'static str {
+fn unreadable_datastore() -> &'static str {
     "the datastore of the clone could not be read"
 }
 
@@ -102,26 +102,26 @@ fn start(step: &mut Step<'_>) -> Result<Span, Fault> {
     let (begun, since) = (Instant::now(), step.now().wall / 1000);
     queue(step.places, "start", CLONE_UNIT)?;
     loop {
-        let asked = Instant::now();
+        let poll_start = Instant::now();
         let unit = Unit::show(step.places, CLONE_UNIT)?;
-        let last_words = || last_words_since(step.places, CLONE_UNIT, since);
+        let last_log_error = || last_log_error_since(step.places, CLONE_UNIT, since);
         match unit.active_state.as_str() {
             "active" => return Ok(begun.elapsed().into()),
-            "failed" => return Err(why_not_booted(&unit.result, &last_words())),
+            "failed" => return Err(why_not_booted(&unit.result, &last_log_error())),
             "inactive" if unit.job == 0 => {
-                return Err(failed(format!("the clone of the backup exited immediately: {}", last_words())));
+                return Err(failed(format!("the clone of the backup exited immediately: {}", last_log_error())));
             }
             _ => {}
         }
         if step.is_late() {
-            let message = format!("the clone did not become ready in time; from its log: {}", last_words());
+            let message = format!("the clone did not become ready in time; from its log: {}", last_log_error());
             return Err(fault(FaultKind::Deadline, message));
         }
         if step.channel.orphaned() {
             return Err(failed("the Belay process disconnected while the clone was starting"));
         }
         step.channel.progress("starting the backup as an isolated clone", 0, 0);
-        thread::sleep(pause_after_look(asked.elapsed()));
+        thread::sleep(pause_after_poll(poll_start.elapsed()));
     }
 }
 
@@ -129,14 +129,14 @@ fn start(step: &mut Step<'_>) -> Result<Span, Fault> {
 pub const CLONE_ERROR_PREFIX: &str = "belay-helper: ";
 
 /// Distinguishes a backup that does not boot from a clone that could not run K3s, which says nothing about the backup.
-fn why_not_booted(result: &str, said: &str) -> Fault {
-    let why = match said.strip_prefix(CLONE_ERROR_PREFIX) {
+fn why_not_booted(result: &str, log_line: &str) -> Fault {
+    let why = match log_line.strip_prefix(CLONE_ERROR_PREFIX) {
         Some(why) => why.to_owned(),
         None if result == "oom-kill" => "its K3s needs more memory than is free".to_owned(),
-        None if said == NOTHING_SAID => {
+        None if log_line == EMPTY_LOG => {
             format!("systemd did not start it ({result}); see `journalctl -u {CLONE_UNIT}`")
         }
-        None => return failed(format!("the backup does not boot: {said}")),
+        None => return failed(format!("the backup does not boot: {log_line}")),
     };
     failed(format!("the backup could not be boot-tested: {why}")).with_unit_result(result)
 }

@@ -184,7 +184,7 @@ impl Datastore {
         match self {
             Sqlite(database) => Ok(database.integrity_check(within)?),
             Etcd(store) => match store.check() {
-                Ok(said) => Ok(Some(said)),
+                Ok(verdict) => Ok(Some(verdict)),
                 Err(StoreError::Bolt(error @ etcd::BoltError::Damaged { .. })) => Ok(Some(error.to_string())),
                 Err(error) => Err(error.into()),
             },
@@ -311,13 +311,13 @@ impl Lock {
 
 /// Refuses a server that does not share its datastore as the plan says.
 pub(crate) fn refuse_other_sharing(found: &Installation, server: &Path, target: &NodeTarget) -> Result<(), Fault> {
-    let (kind, class) = (target.datastore, target.way_back);
+    let (kind, mode) = (target.datastore, target.way_back);
     if !kind.is_embedded() {
         let is_known = kind != DatastoreKind::External || found.config.unmasked().is_on("disable-etcd");
-        let fits = is_known
+        let matches_plan = is_known
             && datastore_kind(found) == kind
-            && matches!(class, RollbackMode::External | RollbackMode::Untouched);
-        return if fits {
+            && matches!(mode, RollbackMode::External | RollbackMode::Untouched);
+        return if matches_plan {
             Ok(())
         } else {
             Err(refused("the external datastore of this server does not match the plan"))
@@ -325,19 +325,19 @@ pub(crate) fn refuse_other_sharing(found: &Installation, server: &Path, target: 
     }
     let members = match kind {
         // A backup works the same for one of several servers as for a single server.
-        _ if class == RollbackMode::Untouched => return Ok(()),
+        _ if mode == RollbackMode::Untouched => return Ok(()),
         DatastoreKind::Etcd => {
-            let read = etcd::observed(server);
+            let read = etcd::basic_facts(server);
             read.map_err(|error| refused(format!("the etcd member list could not be read: {error}")))?.members.len()
         }
         _ => 1,
     };
-    match (members, class) {
+    match (members, mode) {
         (2.., RollbackMode::Member | RollbackMode::LastMember) => Ok(()),
         (2.., _) => Err(refused(format!("etcd has {members} members, but the plan was made for a single server"))),
         // Servers that run only the control plane may be using this server's etcd.
         (_, RollbackMode::Member | RollbackMode::LastMember) if kind == DatastoreKind::Etcd => Ok(()),
-        _ if class.is_of_member() => {
+        _ if mode.is_of_member() => {
             Err(refused("this server does not share its datastore, but the plan was made for several servers"))
         }
         _ => Ok(()),

@@ -99,7 +99,7 @@ pub fn etcd_told(text: &str, name: &str) -> (Option<bool>, Option<f64>, Option<S
 /// # Errors
 /// When it is damaged.
 pub fn etcd_members(store: &Store) -> Result<EtcdFacts, StoreError> {
-    etcd::stored(store)
+    etcd::facts_in_database(store)
 }
 
 /// What the helper reads from `/proc`.

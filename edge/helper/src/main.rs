@@ -1,5 +1,7 @@
 //! `belay-helper serve` speaks the protocol on its standard input and output. The boot unit runs
 //! `belay-helper recover`, and `belay-guard.timer` runs `belay-helper guard`.
+//!
+//! The *coordinator* is the Belay process that drives a run. The boot unit and the rollback watchdog (`guard`) act without it.
 
 use std::io::{self, BufRead as _, IsTerminal as _};
 use std::process::ExitCode;
@@ -21,6 +23,7 @@ belay-helper: manages K3s on this node for Belay. It is started by `belay` and i
 ";
 
 fn main() -> ExitCode {
+    // A test build can switch on one deliberate bug (a mutant), to show that the tests detect it.
     #[cfg(feature = "mutants")]
     if let Ok(name) = std::env::var("BELAY_MUTANT") {
         match belay_facts::Mutant::named(&name) {
@@ -31,17 +34,19 @@ fn main() -> ExitCode {
     let argument = std::env::args().nth(1).unwrap_or_default();
     match argument.as_str() {
         "serve" => exit_code(serve(&NodePaths::host(), Link::new(io::stdin(), io::stdout()))),
-        // An SSH forced command also replaces the coordinator's first command, which sends no input.
-        "plan" if io::stdin().is_terminal() || io::stdin().lock().fill_buf().is_ok_and(<[u8]>::is_empty) => {
+        // `plan` is the forced command of a planner's SSH key, so sshd runs it whatever the coordinator asks for. The coordinator's first
+        // command sends no input. The greeting tells it that this key is a planner's.
+        "plan" if has_no_input() => {
             write_text(&mut io::stdout(), &format!("{}\n", belay_wire::PLANNER_GREETING));
             ExitCode::SUCCESS
         }
         "plan" => exit_code(serve_planner(&NodePaths::host(), Link::new(io::stdin(), io::stdout()))),
         // Always exits with 0: a failed unit of Belay must not look like a reason to keep K3s down.
-        "recover" => print_and_tell(recover(&NodePaths::host())),
-        "guard" => print_and_tell(guard(&NodePaths::host())),
+        "recover" => print_and_notify(recover(&NodePaths::host())),
+        "guard" => print_and_notify(guard(&NodePaths::host())),
         "relay" => exit_code(relay()),
         "clone" => {
+            // `become_clone` replaces this process with K3s, and returns only if that fails.
             write_text(
                 &mut io::stderr(),
                 &format!("{CLONE_ERROR_PREFIX}{}\n", become_clone(&NodePaths::host()).message),
@@ -63,8 +68,13 @@ fn main() -> ExitCode {
     }
 }
 
+/// Whether standard input is a terminal, or ends without any data. Otherwise it carries requests, of which this consumes nothing.
+fn has_no_input() -> bool {
+    io::stdin().is_terminal() || io::stdin().lock().fill_buf().is_ok_and(<[u8]>::is_empty)
+}
+
 /// Prints what the node did on its own, and triggers notifications if Belay is installed on this node.
-fn print_and_tell(lines: Vec<String>) -> ExitCode {
+fn print_and_notify(lines: Vec<String>) -> ExitCode {
     if !lines.is_empty() {
         begin_tending(&NodePaths::host());
     }

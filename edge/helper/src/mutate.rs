@@ -1,5 +1,8 @@
 //! Requests that change the node. Each takes the node's lock, passes the fence, and then carries out one step or
 //! records one decision.
+//!
+//! The *fence* (`node/holder.rs`) admits only the run and the coordinator that hold the node. The decisions are: the health checks have
+//! passed (`Vouch`), the run rolls back (`Turn`), and the run needs manual intervention (`StandDown`).
 
 use std::time::Instant;
 
@@ -172,24 +175,24 @@ fn record_once(
         }
         StepMode::Probe => Ok(Reply::Probe(StepProbe::NotDone)),
         StepMode::Do => {
-            let turns = matches!(event, NodeEvent::Turned { .. });
-            let stands_down = matches!(event, NodeEvent::StoodDown { .. });
+            let starts_rollback = matches!(event, NodeEvent::Turned { .. });
+            let needs_user = matches!(event, NodeEvent::StoodDown { .. });
             if !is_recorded(step.run()) {
-                if turns {
+                if starts_rollback {
                     step.free_second_reserve();
                 }
-                let written = step.append(event);
+                let append_result = step.append(event);
                 // Even if the journal could not be written: any version that runs is better than none.
-                if stands_down {
+                if needs_user {
                     start_if_possible(&step)?;
                     catch_up_dependents(step.places, step.run());
                 }
-                written?;
+                append_result?;
             }
             // The watchdog covers every rollback. It is removed if the run needs manual intervention, so that it does not interfere.
-            if stands_down {
+            if needs_user {
                 timer::disarm(step.places)?;
-            } else if turns && step.run().lease.is_some() && !timer::is_armed(&step)? {
+            } else if starts_rollback && step.run().lease.is_some() && !timer::is_armed(&step)? {
                 timer::arm(&step)?;
             }
             Ok(Reply::Noted)

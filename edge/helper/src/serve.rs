@@ -102,13 +102,13 @@ impl<W: Write> Link<W> {
     pub fn new(mut from: impl Read + Send + 'static, to: W) -> Self {
         let orphaned = Arc::new(AtomicBool::new(false));
         let (sender, frames) = sync_channel(2);
-        let seen = Arc::clone(&orphaned);
+        let orphaned_flag = Arc::clone(&orphaned);
         thread::spawn(move || {
             loop {
                 let frame = read_frame(&mut from);
                 let end = frame.is_err();
                 if end {
-                    seen.store(true, Ordering::SeqCst);
+                    orphaned_flag.store(true, Ordering::SeqCst);
                 }
                 if sender.send(frame).is_err() || end {
                     return;
@@ -174,7 +174,7 @@ fn answer_all<W: Write>(
                 Ok(request) => may_ask(&request).and_then(|()| {
                     renewal.renew_if_due(places);
                     let reply = answer_request(places, &request, &mut link, &digests, (&mut watches, &mut renewal));
-                    reply.iter().for_each(|reply| audit::tell_of_change(places, &request, reply, link.by.as_ref()));
+                    reply.iter().for_each(|reply| audit::audit_change(places, &request, reply, link.by.as_ref()));
                     // A step can take as long as a lease. A coordinator that is still connected at its end is alive.
                     if !link.orphaned() {
                         renewal.renew_if_due(places);
@@ -264,7 +264,7 @@ fn answer_request<W: Write>(
         Request::Port => port_observations(watches.port.as_ref()),
         Request::Load => Ok(Reply::Load(watches.load.get_or_insert_with(|| LoadWatch::start(&places.proc)).take())),
         Request::Tell { run, api_gap, worse } => {
-            metrics::tell(places, run, *api_gap, *worse);
+            metrics::store_reported(places, run, *api_gap, *worse);
             Ok(Reply::Noted)
         }
         Request::ListBackup { run } => read_backup::list(places, run),
@@ -275,7 +275,7 @@ fn answer_request<W: Write>(
             Ok(Reply::Difference(difference(places, *what, run, within.duration())?))
         }
         Request::Directories { paths } => Ok(Reply::Directories(paths.iter().map(|it| directory_state(it)).collect())),
-        Request::LostValues { run } => Ok(Reply::LostValues(crate::datastore::lost::kept_values(places, run))),
+        Request::LostValues { run } => Ok(Reply::LostValues(crate::datastore::lost::read_lost_values(places, run))),
         Request::OwnedObjects { run, owners } => owned_objects(places, run, owners).map(Reply::OwnedObjects),
         Request::Objects { fresh, within } => {
             Ok(Reply::Objects(Box::new(crate::requests::inventory::inventory(places, *fresh, within.duration())?)))
@@ -308,10 +308,11 @@ fn answer_request<W: Write>(
         Request::Usage | Request::RemoveClone => Err(refused("only a clone supports this request")),
         Request::Mutate(mutation) => {
             let reply = mutate::mutate(places, mutation, link, digests);
-            let over = matches!(mutation.op, Op::Cleanup(_) | Op::StandDown { .. }) && mutation.way == StepMode::Do;
+            let ends_lease =
+                matches!(mutation.op, Op::Cleanup(_) | Op::StandDown { .. }) && mutation.way == StepMode::Do;
             match &reply {
                 Err(fault) if fault.kind == FaultKind::Fenced => renewal.clear(),
-                Ok(_) if over => renewal.clear(),
+                Ok(_) if ends_lease => renewal.clear(),
                 _ => renewal.set_run(&mutation.run, mutation.generation),
             }
             reply
@@ -372,7 +373,7 @@ fn summarize_run(places: &NodePaths, run: &str) -> Result<Reply, Fault> {
     Ok(Reply::Remembered {
         open: run.is_open(),
         generation: run.generation.max(fence),
-        turned: run.seen_at_turn.is_some(),
+        turned: run.is_rolling_back(),
         class: run.class,
         records: run.records,
         last: run.last,

@@ -32,46 +32,46 @@ use crate::node::effect::{Effect, Found, carry_out};
 use crate::node::step::Step;
 
 /// Carries out the requested step, or only finds out whether it was carried out before (`StepMode::Probe`).
-pub(crate) fn run_or_probe(op: &Op, step: &mut Step<'_>, way: StepMode) -> Result<Reply, Fault> {
+pub(crate) fn run_or_probe(op: &Op, step: &mut Step<'_>, mode: StepMode) -> Result<Reply, Fault> {
     // `backup` lowers its priority itself, after its transaction on the live datastore.
     let is_bulk_work =
         matches!(op, Op::Stage(_) | Op::ProveBackup(_) | Op::BootBackup(_) | Op::Rebuild(_) | Op::PreCopy(_));
     let _priority = is_bulk_work.then(|| LowPriority::enter(step.places));
     match op {
-        Op::Fence(asked) => run_or_probe_effect(asked, step, way),
-        Op::Stage(asked) => run_or_probe_effect(asked, step, way),
-        Op::Images(asked) => run_or_probe_effect(asked, step, way),
-        Op::Backup(asked) => run_or_probe_effect(asked, step, way),
-        Op::ProveBackup(asked) => run_or_probe_effect(asked, step, way),
-        Op::BootBackup(asked) => run_or_probe_effect(asked, step, way),
-        Op::Rebuild(asked) => run_or_probe_effect(asked, step, way),
-        Op::PreCopy(asked) => run_or_probe_effect(asked, step, way),
-        Op::ArmGuard(asked) => run_or_probe_effect(asked, step, way),
-        Op::Stop(asked) => run_or_probe_effect(asked, step, way),
-        Op::LoadRows(asked) => run_or_probe_effect(asked, step, way),
-        Op::Hold(asked) => run_or_probe_effect(asked, step, way),
-        Op::ExchangeRows(asked) => run_or_probe_effect(asked, step, way),
-        Op::SaveRollbackCopy(asked) => run_or_probe_effect(asked, step, way),
-        Op::Swap(asked) => run_or_probe_effect(asked, step, way),
-        Op::Restore(asked) => run_or_probe_effect(asked, step, way),
-        Op::Start(asked) => run_or_probe_effect(asked, step, way),
-        Op::Reboot(asked) => run_or_probe_effect(asked, step, way),
-        Op::SwapBack(asked) => run_or_probe_effect(asked, step, way),
-        Op::PutBack(asked) => run_or_probe_effect(asked, step, way),
-        Op::Cleanup(asked) => run_or_probe_effect(asked, step, way),
-        Op::MakeClone(asked) => run_or_probe_effect(asked, step, way),
-        Op::Crash(asked) => run_or_probe_effect(asked, step, way),
+        Op::Fence(request) => run_or_probe_effect(request, step, mode),
+        Op::Stage(request) => run_or_probe_effect(request, step, mode),
+        Op::Images(request) => run_or_probe_effect(request, step, mode),
+        Op::Backup(request) => run_or_probe_effect(request, step, mode),
+        Op::ProveBackup(request) => run_or_probe_effect(request, step, mode),
+        Op::BootBackup(request) => run_or_probe_effect(request, step, mode),
+        Op::Rebuild(request) => run_or_probe_effect(request, step, mode),
+        Op::PreCopy(request) => run_or_probe_effect(request, step, mode),
+        Op::ArmGuard(request) => run_or_probe_effect(request, step, mode),
+        Op::Stop(request) => run_or_probe_effect(request, step, mode),
+        Op::LoadRows(request) => run_or_probe_effect(request, step, mode),
+        Op::Hold(request) => run_or_probe_effect(request, step, mode),
+        Op::ExchangeRows(request) => run_or_probe_effect(request, step, mode),
+        Op::SaveRollbackCopy(request) => run_or_probe_effect(request, step, mode),
+        Op::Swap(request) => run_or_probe_effect(request, step, mode),
+        Op::Restore(request) => run_or_probe_effect(request, step, mode),
+        Op::Start(request) => run_or_probe_effect(request, step, mode),
+        Op::Reboot(request) => run_or_probe_effect(request, step, mode),
+        Op::SwapBack(request) => run_or_probe_effect(request, step, mode),
+        Op::PutBack(request) => run_or_probe_effect(request, step, mode),
+        Op::Cleanup(request) => run_or_probe_effect(request, step, mode),
+        Op::MakeClone(request) => run_or_probe_effect(request, step, mode),
+        Op::Crash(request) => run_or_probe_effect(request, step, mode),
         Op::Vouch | Op::Turn { .. } | Op::StandDown { .. } => {
             Err(refused("this request records a decision; it is not a step"))
         }
     }
 }
 
-fn run_or_probe_effect<E: Effect>(asked: &E, step: &mut Step<'_>, way: StepMode) -> Result<Reply, Fault> {
+fn run_or_probe_effect<E: Effect>(request: &E, step: &mut Step<'_>, mode: StepMode) -> Result<Reply, Fault> {
     let proof = |proof: &E::Proof| serde_json::to_value(proof).attempt(|| "a step result could not be encoded as JSON");
-    Ok(match way {
-        StepMode::Do => Reply::Done { step: E::KIND, proof: proof(&carry_out(asked, step)?)? },
-        StepMode::Probe => Reply::Probe(match asked.probe(step)? {
+    Ok(match mode {
+        StepMode::Do => Reply::Done { step: E::KIND, proof: proof(&carry_out(request, step)?)? },
+        StepMode::Probe => Reply::Probe(match request.probe(step)? {
             Found::Done(found) => StepProbe::Done { proof: proof(&found)? },
             Found::NotDone => StepProbe::NotDone,
             Found::Partial(what) => StepProbe::Partial { what },

@@ -37,11 +37,11 @@ pub(crate) fn refuse_short_copy(run: &NodeRun) -> Result<(), Fault> {
 
 /// Why the rollback copy of this run must be incomplete; `None` if nothing indicates that.
 pub(crate) fn why_copy_is_short(run: &NodeRun) -> Option<String> {
-    let (kept, backed_up) = (run.kept.as_ref()?.revision, run.proven.as_ref()?.revision);
-    (kept < backed_up).then(|| {
+    let (copy_revision, backup_revision) = (run.kept.as_ref()?.revision, run.proven.as_ref()?.revision);
+    (copy_revision < backup_revision).then(|| {
         format!(
-            "the rollback copy of run {} is missing writes from before K3s was stopped: it ends at revision {kept}, \
-             but the earlier backup has {backed_up}",
+            "the rollback copy of run {} is missing writes from before K3s was stopped: it ends at revision {copy_revision}, \
+             but the earlier backup has {backup_revision}",
             run.id
         )
     })

@@ -23,7 +23,7 @@ pub(crate) fn origin_of(places: &NodePaths, run: &NodeRun, receipt: &BackupRecei
         let origin = BackupOrigin { reason: reason_by_journal(run), cluster, order, unconfirmed: false };
         // Cache the result: with etcd, finding the cluster ID reads the whole datastore.
         if !origin.cluster.is_empty() {
-            keep_origin(places, &run.id, &origin);
+            save_origin(places, &run.id, &origin);
         }
         origin
     })
@@ -42,7 +42,7 @@ fn last_restore_of(places: &NodePaths, source: &str) -> Option<u64> {
 }
 
 /// Ignores errors: a full disk must not prevent listing or restoring backups.
-pub(crate) fn keep_origin(places: &NodePaths, run: &str, origin: &BackupOrigin) {
+pub(crate) fn save_origin(places: &NodePaths, run: &str, origin: &BackupOrigin) {
     let _ = serde_json::to_vec(origin).map(|json| durable::replace(&places.run_dir(run).join(FILE), &json, 0o600));
 }
 

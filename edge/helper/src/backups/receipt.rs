@@ -45,22 +45,23 @@ pub(crate) fn prove(backup: &BackedUp, within: Duration) -> Result<BackupReceipt
         return Err(failed("the backup contains no server token, so it cannot be decrypted"));
     };
     let database = path.join(datastore);
-    let read = Datastore::stored(&database, manifest.kind).attempt(|| "the stored datastore could not be reopened")?;
+    let stored_datastore =
+        Datastore::stored(&database, manifest.kind).attempt(|| "the stored datastore could not be reopened")?;
     let what = || "the stored datastore could not be read completely";
-    let integrity = read.integrity_check(within).attempt(what)?;
+    let integrity = stored_datastore.integrity_check(within).attempt(what)?;
     match integrity.as_deref() {
         Some("ok") => {}
-        Some(said) => return Err(failed(format!("the stored datastore is damaged: {said}"))),
+        Some(problem) => return Err(failed(format!("the stored datastore is damaged: {problem}"))),
         None => return Err(failed("the integrity check of the stored datastore timed out")),
     }
-    let revision = read.revision().attempt(what)?;
-    let keys = read.keys().attempt(what)?;
-    let root = read.root().attempt(what)?;
+    let revision = stored_datastore.revision().attempt(what)?;
+    let keys = stored_datastore.keys().attempt(what)?;
+    let root = stored_datastore.root().attempt(what)?;
     if revision == 0 || keys == 0 {
         return Err(failed("the stored datastore is empty"));
     }
     let token = fs::read_to_string(path.join(token)).attempt(|| "the stored token could not be read")?;
-    let level = proof_level(&read, token::password(&token)).attempt(what)?;
+    let level = proof_level(&stored_datastore, token::password(&token)).attempt(what)?;
     let level =
         level.ok_or_else(|| failed("the stored token does not decrypt the cluster's keys in the stored datastore"))?;
     Ok(BackupReceipt {

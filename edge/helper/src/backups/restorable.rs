@@ -10,7 +10,7 @@ use belay_wire::{Fault, Restorable};
 use crate::backups::confirmed::refuse_short_copy;
 use crate::backups::known_runs::IMPORTED_FILE;
 use crate::backups::known_runs::known_runs;
-use crate::backups::origin::{keep_origin, origin_of};
+use crate::backups::origin::{origin_of, save_origin};
 use crate::backups::receipt::RECEIPT;
 use crate::files::fault::refused;
 use crate::files::node_paths::NodePaths;
@@ -38,7 +38,7 @@ pub(crate) fn note_restore(places: &NodePaths, run: &NodeRun) {
         .unwrap_or_else(|| BackupOrigin::after(&all, BackupReason::Restore, String::new(), run.last_wall / 1000));
     if let Some(mut restored) = origin(source) {
         restored.note_restore(now.order);
-        keep_origin(places, source, &restored);
+        save_origin(places, source, &restored);
     }
 }
 
@@ -53,7 +53,9 @@ pub(crate) fn find_restorable(places: &NodePaths, what: CopyKind, run: &str) -> 
         };
         Some((one?, run))
     });
-    if let Some((_, run)) = found.as_ref().filter(|_| what == CopyKind::Kept) {
+    if what == CopyKind::Kept
+        && let Some((_, run)) = &found
+    {
         refuse_short_copy(run)?;
     }
     found.ok_or_else(|| match what {

@@ -48,7 +48,11 @@ impl<'a> StoredFiles<'a> {
             Err(error) if error.raw_os_error() == Some(rustix::io::Errno::LOOP.raw_os_error()) => None,
             found => if_exists(found).attempt(what)?,
         };
-        let Some(real) = real.filter(|_| to.symlink_metadata().is_err()) else { return Ok(()) };
+        let Some(real) = real else { return Ok(()) };
+        let is_already_stored = to.symlink_metadata().is_ok();
+        if is_already_stored {
+            return Ok(());
+        }
         if let Some(parent) = to.parent() {
             durable::create_dir(parent, 0o700).attempt(what)?;
         }

@@ -1,3 +1,5 @@
+//! Finds out from the files in a backup how its K3s was installed.
+
 use std::fs;
 use std::path::Path;
 

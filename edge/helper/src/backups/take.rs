@@ -30,19 +30,19 @@ use crate::files::tree::{partial_path, size_of};
 use crate::node::step::Step;
 
 /// Stores a complete backup at `path`, or nothing. Its datastore holds at least the revision that was `seen`.
-pub(crate) fn back_up(step: &mut Step<'_>, path: &Path, asked: Backup) -> Result<BackedUp, Fault> {
+pub(crate) fn back_up(step: &mut Step<'_>, path: &Path, request: Backup) -> Result<BackedUp, Fault> {
     let partial = partial_path(path);
     tree::remove_tree(&partial)?;
     // Only an earlier attempt of this run can have left a backup here: its outcome was never journalled.
     tree::remove_tree(path)?;
     durable::create_dir(&partial, 0o700).attempt(|| format!("{} could not be created", partial.display()))?;
-    let taken = take_backup(step, &partial, asked).and_then(|()| {
+    let result = take_backup(step, &partial, request).and_then(|()| {
         durable::rename(&partial, path).attempt(|| format!("{} could not be completed", path.display()))
     });
-    if taken.is_err() {
+    if result.is_err() {
         let _ = tree::remove_tree(&partial);
     }
-    taken?;
+    result?;
     let manifest = digest_file(&path.join(MANIFEST)).attempt(|| "the backup's manifest could not be read")?.0;
     let bytes = size_of(path);
     Ok(BackedUp { path: path.to_string_lossy().into_owned(), bytes, manifest })
@@ -97,7 +97,7 @@ fn take_backup(step: &mut Step<'_>, to: &Path, Backup { seen: confirmed, reason 
     let _priority = LowPriority::enter(step.places);
     // Skip this check in mode `aside`. Such a run never rolls back to this backup, and it is restoring because writes were lost: an API
     // server still reports its last revision after another server has created an empty table.
-    if confirmed > 0 && !step.sets_aside() {
+    if confirmed > 0 && !step.is_aside_mode() {
         let revision = Datastore::unproven(&datastore, step.target().datastore).and_then(|read| read.revision());
         require_confirmed("the backup", revision.attempt(|| "the stored datastore could not be reopened")?, confirmed)?;
     }
@@ -136,8 +136,8 @@ fn files_outside_server(step: &Step<'_>, found: &Installation) -> Vec<PathBuf> {
     let etc = &step.places.etc;
     let mut paths: Vec<PathBuf> = vec![etc.join("rancher/k3s"), etc.join("rancher/node")];
     paths.push(PathBuf::from(&found.unit.fragment));
-    let own = step.places.interlock(&step.target().unit);
-    paths.extend(found.unit.drop_ins.iter().map(PathBuf::from).filter(|path| *path != own));
+    let interlock = step.places.interlock(&step.target().unit);
+    paths.extend(found.unit.drop_ins.iter().map(PathBuf::from).filter(|path| *path != interlock));
     paths.extend(found.unit.environment_files.iter().map(PathBuf::from));
     paths.extend(
         found.config.files().iter().map(PathBuf::from).filter(|path| !path.starts_with(etc.join("rancher/k3s"))),

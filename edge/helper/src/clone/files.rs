@@ -47,20 +47,21 @@ impl CloneFiles {
         step.channel.progress("creating a clone of the backup", 0, 0);
         let (root, backup) = (step.places.clone_dir(), Path::new(&receipt.path));
         let what = || format!("the clone could not be created in {}", root.display());
-        let (live, own) = (step.target(), step.places.clone_target(step.target()));
+        let (live_target, clone_target) = (step.target(), step.places.clone_target(step.target()));
         let etc = step.places.etc.join("rancher");
-        let mut mounts = vec![(PathBuf::from(&own.data_dir), step.data_dir()), (root.join("etc"), etc.clone())];
-        mounts.extend(own.program_dir.as_ref().map(|dir| (PathBuf::from(dir), step.program_dir())));
+        let mut mounts =
+            vec![(PathBuf::from(&clone_target.data_dir), step.data_dir()), (root.join("etc"), etc.clone())];
+        mounts.extend(clone_target.program_dir.as_ref().map(|dir| (PathBuf::from(dir), step.program_dir())));
         // `datastore-endpoint` can name a file of SQLite.
         let folder = |file: &Option<String>| Some(Path::new(file.as_ref()?).parent()?.to_owned());
-        mounts.extend(folder(&own.database).zip(folder(&live.database)));
+        mounts.extend(folder(&clone_target.database).zip(folder(&live_target.database)));
         let mounted: Vec<&Path> = mounts.iter().map(|(_, at)| at.as_path()).collect();
         let files = Self {
-            data: own.data_dir.into(),
-            binary: own.binary.into(),
+            data: clone_target.data_dir.into(),
+            binary: clone_target.binary.into(),
             kind: receipt.kind.stored_as(),
             member_address: None,
-            file: own.database,
+            file: clone_target.database,
             named: original.named_files(step, receipt, &mounted),
             mounts,
         };
@@ -111,7 +112,7 @@ impl CloneFiles {
     /// The datastore, while no K3s uses it.
     pub(crate) fn datastore(&self) -> Result<Datastore, Fault> {
         let home = Home::live(self.data.join("server"), self.file.as_deref());
-        Datastore::of_home(&home, self.kind).attempt(super::unread)
+        Datastore::of_home(&home, self.kind).attempt(super::unreadable_datastore)
     }
 }
 

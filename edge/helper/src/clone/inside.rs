@@ -43,8 +43,8 @@ fn prepare(places: &NodePaths) -> Result<Launch, Fault> {
 
 /// Refuses to continue if K3s would see live files: an old systemd ignores settings that it does not know.
 fn ensure_mounted(mounts: &[(PathBuf, PathBuf)]) -> Result<(), Fault> {
-    let same = |path: &Path| fs::metadata(path).map(|meta| (meta.dev(), meta.ino())).ok();
-    match mounts.iter().find(|(own, live)| same(own).is_none() || same(own) != same(live)) {
+    let file_id = |path: &Path| fs::metadata(path).map(|meta| (meta.dev(), meta.ino())).ok();
+    match mounts.iter().find(|(clone_dir, live)| file_id(clone_dir).is_none() || file_id(clone_dir) != file_id(live)) {
         Some((_, live)) => {
             Err(refused(format!("systemd did not isolate the clone: it can access the live {}", live.display())))
         }

@@ -47,17 +47,17 @@ impl Launch {
     }
 }
 
-pub(super) fn write(step: &Step<'_>, original: &Original, files: &CloneFiles, own: &StoredNode) -> Result<(), Fault> {
+pub(super) fn write(step: &Step<'_>, original: &Original, files: &CloneFiles, node: &StoredNode) -> Result<(), Fault> {
     let found = &original.found;
     let named = ADDRESS_FLAGS.iter().filter_map(|flag| found.config.last(flag)).flat_map(|value| value.split(','));
     let mut addresses: Vec<String> = named.map(|address| address.trim().to_owned()).collect();
-    addresses.extend(own.addresses.iter().chain(&files.member_address).cloned());
+    addresses.extend(node.addresses.iter().chain(&files.member_address).cloned());
     addresses.sort_unstable();
     addresses.dedup();
     let network = step.places.proc.join("1/ns/net");
     let host_network = std::fs::read_link(&network).attempt(|| format!("{} could not be read", network.display()))?;
     let mut environment = variables(&found.unit, &mut Vec::new());
-    let mut words = words(original, files, &step.data_dir(), own);
+    let mut words = words(original, files, &step.data_dir(), node);
     if step.target().datastore.is_sql_server() {
         environment.retain(|(name, _)| name != "K3S_DATASTORE_ENDPOINT" && name != "PGPASSWORD");
         words = on_sqlite(words);
@@ -76,13 +76,13 @@ pub(super) fn write(step: &Step<'_>, original: &Original, files: &CloneFiles, ow
 }
 
 /// The command line of the live unit, followed by the flags that let K3s work without a network. Later flags take precedence.
-fn words(original: &Original, files: &CloneFiles, data_dir: &Path, own: &StoredNode) -> Vec<String> {
+fn words(original: &Original, files: &CloneFiles, data_dir: &Path, node: &StoredNode) -> Vec<String> {
     let found = &original.found;
     let exec = &found.unit.exec;
     // K3s ignores all flags after a stray argument, so it would also ignore those that are appended here.
-    let read = exec.len().saturating_sub(CommandLine::read(exec).unread.len());
+    let parsed_words = exec.len().saturating_sub(CommandLine::read(exec).unread.len());
     let mut words = vec![files.binary.to_string_lossy().into_owned()];
-    words.extend(exec.iter().take(read).skip(1).cloned());
+    words.extend(exec.iter().take(parsed_words).skip(1).cloned());
     let is_set = |key: &str| found.config.last(key).is_some_and(|value| !value.is_empty());
     let kubeconfig = data_dir.join("clone.yaml");
     words.extend([
@@ -95,8 +95,8 @@ fn words(original: &Original, files: &CloneFiles, data_dir: &Path, own: &StoredN
     ]);
     words.extend(without_webhooks(&found.config.facts().effective("kube-apiserver-arg")));
     // K3s would take the name of this machine.
-    if !original.is_live && !is_set("node-name") && !own.name.is_empty() {
-        words.push(format!("--node-name={}", own.name));
+    if !original.is_live && !is_set("node-name") && !node.name.is_empty() {
+        words.push(format!("--node-name={}", node.name));
     }
     // With a log file, K3s reports READY before it has started.
     if is_set("log") {
@@ -114,12 +114,12 @@ fn words(original: &Original, files: &CloneFiles, data_dir: &Path, own: &StoredN
         words.push("--etcd-disable-snapshots".to_owned());
     }
     // K3s would otherwise use the address of the default route. Use the address that its etcd member has.
-    let taken = match &files.member_address {
-        Some(address) if !own.internal.contains(address) => address.clone(),
-        _ => own.internal.join(","),
+    let node_ip = match &files.member_address {
+        Some(address) if !node.internal.contains(address) => address.clone(),
+        _ => node.internal.join(","),
     };
-    if !is_set("node-ip") && !taken.is_empty() {
-        words.push(format!("--node-ip={taken}"));
+    if !is_set("node-ip") && !node_ip.is_empty() {
+        words.push(format!("--node-ip={node_ip}"));
     }
     words
 }

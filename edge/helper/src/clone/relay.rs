@@ -25,7 +25,11 @@ pub(crate) fn listen(machine: &NodePaths) -> Result<SocketAddr, Fault> {
     let address = listener.local_addr().attempt(what)?;
     let shared = Arc::new((machine.of_clone(), Launch::read(machine)?.api));
     thread::spawn(move || {
-        for client in listener.incoming().flatten().filter(|_| Arc::strong_count(&shared) <= MAX_CONNECTIONS) {
+        for client in listener.incoming().flatten() {
+            // Each open connection holds one reference to `shared`.
+            if Arc::strong_count(&shared) > MAX_CONNECTIONS {
+                continue;
+            }
             let shared = Arc::clone(&shared);
             thread::spawn(move || {
                 let (clone, api) = shared.as_ref();

@@ -28,7 +28,7 @@ fn text(step: &Step<'_>, files: &CloneFiles, lifetime: Span) -> String {
     let named: String = files.named.iter().map(|mount| format!("BindReadOnlyPaths=-{}\n", pair(mount))).collect();
     // Hide a live datastore that is stored elsewhere, and the kubelet's directory with its sockets and the secrets of pods. systemd drops
     // every mount below a hidden path.
-    let hidden = step.apart().into_iter().chain([places.kubelet.clone()]);
+    let hidden = step.relocated_dir().into_iter().chain([places.kubelet.clone()]);
     let hidden = hidden.filter(|path| !files.mounts.iter().any(|(_, live)| live.starts_with(path)));
     let hidden: String =
         hidden.map(|path| format!("InaccessiblePaths=-{}\n", quoted(&path.to_string_lossy()))).collect();

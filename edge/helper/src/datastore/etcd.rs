@@ -32,8 +32,8 @@ pub(crate) use client::ask_content;
 #[cfg(feature = "fuzzing")]
 pub(crate) use health::told;
 #[cfg(feature = "fuzzing")]
-pub(crate) use members::stored;
-pub(crate) use members::{content, facts, observed};
+pub(crate) use members::facts_in_database;
+pub(crate) use members::{basic_facts, content, facts};
 pub use page::{Leaf, Page};
 pub(crate) use restored_member::{Founders, RestoredMember, peer_addresses};
 pub(crate) use segment::LENGTH as SEGMENT;

@@ -32,11 +32,11 @@ pub(crate) use refusal::refusal;
 pub(crate) use sql::Sql;
 
 /// The timeout for reading the facts.
-const LOOK_TIME: Duration = Duration::from_secs(20);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What the database reports about itself and the cluster's data.
 #[derive(Default)]
-pub(crate) struct Told {
+pub(crate) struct DatabaseReport {
     version: Option<String>,
     lacks: Vec<String>,
     api_servers: Vec<String>,
@@ -50,13 +50,17 @@ pub(crate) struct Told {
 }
 
 /// Reads the facts. Without root it sends no queries, because the credential files may be unreadable.
-pub(crate) fn look(places: &NodePaths, found: &Installation, kind: DatastoreKind) -> (ExternalFacts, Told) {
+pub(crate) fn inspect(
+    places: &NodePaths,
+    found: &Installation,
+    kind: DatastoreKind,
+) -> (ExternalFacts, DatabaseReport) {
     let missing_client = client::find(places, kind).err().map(|fault| fault.message);
-    let mut told = Told::default();
-    let asked = match kind {
+    let mut report = DatabaseReport::default();
+    let query_result = match kind {
         _ if missing_client.is_some() || !rustix::process::geteuid().is_root() => Ok(()),
-        DatastoreKind::ExternalEtcd => etcdctl::look(places, found, &mut told),
-        _ => Sql::of(places, found, "check").and_then(|sql| sql.look(&mut told)),
+        DatastoreKind::ExternalEtcd => etcdctl::inspect(places, found, &mut report),
+        _ => Sql::of(places, found, "check").and_then(|sql| sql.inspect(&mut report)),
     };
     let variables = variables(&found.unit, &mut Vec::new());
     let migration =
@@ -64,18 +68,18 @@ pub(crate) fn look(places: &NodePaths, found: &Installation, kind: DatastoreKind
     let facts = ExternalFacts {
         kind,
         address: endpoint::address(&endpoint(found).unwrap_or_default()),
-        version: told.version.take(),
+        version: report.version.take(),
         missing_client,
-        problem: asked.err().map(|fault| fault.message),
-        lacks: std::mem::take(&mut told.lacks),
-        api_servers: std::mem::take(&mut told.api_servers),
-        ids_left: told.ids_left,
-        behind_pooler: told.behind_pooler,
+        problem: query_result.err().map(|fault| fault.message),
+        lacks: std::mem::take(&mut report.lacks),
+        api_servers: std::mem::take(&mut report.api_servers),
+        ids_left: report.ids_left,
+        behind_pooler: report.behind_pooler,
         host_addresses: host_addresses(places, &endpoint(found).unwrap_or_default()),
-        unsupported: std::mem::take(&mut told.unsupported),
+        unsupported: std::mem::take(&mut report.unsupported),
         schema_migration: migration.and_then(|(_, value)| value.parse().ok()).filter(|level| *level > 0),
     };
-    (facts, told)
+    (facts, report)
 }
 
 fn host_addresses(places: &NodePaths, endpoint: &str) -> Vec<String> {

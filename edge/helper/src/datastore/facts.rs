@@ -47,15 +47,15 @@ pub(crate) fn datastore_facts(
         bootstrap: None,
         growth: growth(places, found, kind),
         endpoint_file: other_file(found),
-        apart: home.apart(places, kind).map(|dir| dir.to_string_lossy().into_owned()),
-        no_way_back: home.no_way_back(places, kind),
+        apart: home.relocated_dir(places, kind).map(|dir| dir.to_string_lossy().into_owned()),
+        no_way_back: home.rollback_blocker(places, kind),
         open_instead: open_instead(places, found, &home, kind),
     };
     let rows =
         match kind {
             DatastoreKind::External => None,
             DatastoreKind::Postgres | DatastoreKind::Mysql | DatastoreKind::ExternalEtcd => {
-                let (external, told) = external::look(places, found, kind);
+                let (external, report) = external::inspect(places, found, kind);
                 if external.missing_client.is_none() && external.problem.is_none() && external.version.is_none() {
                     unread.push(Unread::new(
                         DATASTORE,
@@ -66,8 +66,8 @@ pub(crate) fn datastore_facts(
                 unread.extend(external.problem.iter().map(|why| {
                     Unread::new(BOOTSTRAP, why, Some("Check again when the database responds.".to_owned()))
                 }));
-                (facts.external, facts.size, facts.revision) = (Some(external), told.size, told.revision);
-                told.bootstrap
+                (facts.external, facts.size, facts.revision) = (Some(external), report.size, report.revision);
+                report.bootstrap
             }
             DatastoreKind::Etcd => read_etcd(places, found, &mut facts, unread),
             DatastoreKind::Sqlite if !home.at(SQLITE).is_file() => {
@@ -97,7 +97,7 @@ pub(crate) fn datastore_facts(
 /// The size of what `keep` copies besides the datastore. `None` if it cannot be read, as without root.
 fn size_of_other_files(places: &NodePaths, found: &Installation, home: &Home, kind: DatastoreKind) -> Option<u64> {
     let (history, mounts) = (History::of(&found.config, home.server()), home.mounted(places));
-    let has_datastore = home.apart(places, kind).is_none();
+    let has_datastore = home.relocated_dir(places, kind).is_none();
     let left_out = |name: &Path| {
         history.contains(name)
             || is_old_etcd(name)
@@ -140,12 +140,14 @@ fn read_etcd(
         let why = "etcd did not respond at http://127.0.0.1:2381/health";
         unread.push(Unread::new("node.datastore.etcd.healthy", why, Some(fix.to_owned())));
     }
-    let asked = if found.unit.is_down() { Err("K3s is down".to_owned()) } else { etcd::ask_content(places, &server) };
-    let content = asked.or_else(|silent| match etcd::content(&server) {
+    let query_result =
+        if found.unit.is_down() { Err("K3s is down".to_owned()) } else { etcd::ask_content(places, &server) };
+    let content = query_result.or_else(|query_error| match etcd::content(&server) {
         Ok(Some(content)) => Ok(content),
         Ok(None) => {
             facts.bootstrap = Some(BootstrapFacts { token: TokenFit::Unread, differing: None });
-            let why = format!("etcd could not be queried ({silent}), and its file is too large or too busy to be read");
+            let why =
+                format!("etcd could not be queried ({query_error}), and its file is too large or too busy to be read");
             Err(unknown_token(&why, "Check again when K3s is running and curl is installed."))
         }
         Err(error) => Err(Unread::new(BOOTSTRAP, error.to_string(), see_log(found))),

@@ -1,3 +1,5 @@
+//! Estimates how fast the datastore grows, from the sizes of its earlier copies.
+
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};

@@ -72,12 +72,12 @@ impl Home {
     }
 
     /// The directory that contains the datastore, if exchanging `server` would not exchange the datastore too.
-    pub(crate) fn apart(&self, places: &NodePaths, kind: DatastoreKind) -> Option<PathBuf> {
+    pub(crate) fn relocated_dir(&self, places: &NodePaths, kind: DatastoreKind) -> Option<PathBuf> {
         let database = self.database(kind)?;
         let mounts = mounts(places);
-        let within =
+        let is_inside_server =
             database.starts_with(&self.server) && !self.mounts_below(&mounts).any(|at| database.starts_with(at));
-        if within {
+        if is_inside_server {
             return None;
         }
         // A mount point cannot be exchanged, and its parent is in another file system.
@@ -102,17 +102,17 @@ impl Home {
     }
 
     /// Why this server could not be rolled back exactly. `None` if it can.
-    pub(crate) fn no_way_back(&self, places: &NodePaths, kind: DatastoreKind) -> Option<String> {
+    pub(crate) fn rollback_blocker(&self, places: &NodePaths, kind: DatastoreKind) -> Option<String> {
         let mounts = match read_mounts(places) {
             Ok(mounts) => mounts,
             Err(error) => return Some(format!("the mounts of this node could not be read: {error}")),
         };
-        let carries = |at: &Path| match kind {
+        let holds_datastore = |at: &Path| match kind {
             DatastoreKind::Sqlite => self.server.join("db") == at,
             DatastoreKind::Etcd => [self.server.join("db"), self.server.join(ETCD)].iter().any(|path| path == at),
             _ => false,
         };
-        if let Some(point) = self.mounts_below(&mounts).find(|at| !carries(at)) {
+        if let Some(point) = self.mounts_below(&mounts).find(|at| !holds_datastore(at)) {
             return Some(format!("{} is a mount point, and cannot be exchanged", point.display()));
         }
         if let Some(file) = self.database(kind).filter(|file| kind == DatastoreKind::Sqlite && mounts.contains(file)) {
@@ -129,7 +129,7 @@ impl Home {
         let is_beside = |target: PathBuf| target.components().all(|part| matches!(part, Component::Normal(_)));
         if kind == DatastoreKind::Sqlite
             && fs::read_link(&link).is_ok_and(|target| !is_beside(target))
-            && self.apart(places, kind).is_none()
+            && self.relocated_dir(places, kind).is_none()
             && link.exists()
         {
             return Some(format!("the link {} points into the K3s server directory", link.display()));
@@ -144,7 +144,7 @@ impl Home {
 
 /// Refuses a server whose directories could not be exchanged.
 pub(crate) fn refuse_mounts(places: &NodePaths, home: &Home, kind: DatastoreKind) -> Result<(), Fault> {
-    home.no_way_back(places, kind).map_or(Ok(()), |why| Err(refused(why)))
+    home.rollback_blocker(places, kind).map_or(Ok(()), |why| Err(refused(why)))
 }
 
 /// The path for the copy of a relocated datastore: next to the datastore, with the run in its name.
@@ -248,7 +248,7 @@ fn read_mounts(places: &NodePaths) -> std::io::Result<Vec<PathBuf>> {
     Ok(mounts.lines().filter_map(|line| line.split(' ').nth(4)).map(crate::files::node_paths::mount_point).collect())
 }
 
-/// Like `read_mounts`, but empty on error. [`Home::no_way_back`] refuses a run before it relies on mounts that cannot be read.
+/// Like `read_mounts`, but empty on error. [`Home::rollback_blocker`] refuses a run before it relies on mounts that cannot be read.
 fn mounts(places: &NodePaths) -> Vec<PathBuf> {
     read_mounts(places).unwrap_or_default()
 }

@@ -10,7 +10,7 @@ use crate::datastore::{Datastore, DatastoreError};
 
 mod content;
 
-pub(crate) use content::{MAX_VALUES, keep_values, kept_values};
+pub(crate) use content::{MAX_VALUES, read_lost_values, save_lost_values};
 
 /// The writes that the `put-back` step discarded. They are stored in `lost.json`, next to the node's journal.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,20 +56,21 @@ impl Since {
 /// Lists the writes in the abandoned datastore, by comparing each key with the kept datastore.
 pub(crate) fn compare(kept: &Datastore, since: Since, abandoned: &Datastore) -> Result<Lost, DatastoreError> {
     let Since { revision: since, forked, is_asked } = since;
-    let mut before = BTreeMap::new();
+    let mut kept_keys = BTreeMap::new();
     kept.latest(|name, revision, live| {
-        before.insert(name, (revision, live));
+        kept_keys.insert(name, (revision, live));
     })?;
     let mut lost = Lost { complete: abandoned.is_complete() && abandoned.compacted()? <= since, ..Lost::default() };
-    let mut anew = false;
+    let mut was_recreated = false;
     abandoned.latest(|name, revision, live| {
-        let known = before.remove(&name);
+        let kept_state = kept_keys.remove(&name);
         if !forked && revision <= since {
             return;
         }
         // With a shared history, every difference was written after `since`. An older difference means that the datastore was recreated.
-        anew |= revision <= since && known.is_none_or(|(old, _)| old != revision) && !matches!(kind(&name), Kind::Own);
-        let change = match (known, live) {
+        was_recreated |=
+            revision <= since && kept_state.is_none_or(|(old, _)| old != revision) && !matches!(kind(&name), Kind::Own);
+        let change = match (kept_state, live) {
             (Some((old, true)), true) if old != revision => Change::Changed,
             (Some((_, true)), false) => Change::Deleted,
             (None | Some((_, false)), true) => Change::Created,
@@ -79,8 +80,8 @@ pub(crate) fn compare(kept: &Datastore, since: Since, abandoned: &Datastore) -> 
         lost.add(&name, change);
     })?;
     // Compaction removes the last record of a deleted key. A recreated datastore never had the key.
-    for (name, (_, live)) in before {
-        if live && forked && (is_asked || !anew) {
+    for (name, (_, live)) in kept_keys {
+        if live && forked && (is_asked || !was_recreated) {
             lost.add(&name, Change::Deleted);
         }
     }

@@ -1,4 +1,7 @@
 //! The mark of a datastore: a fingerprint of its files, used to detect later writes.
+//!
+//! A *mark* has the size, modification time and content digest of each file. A *stamp* has only a file's metadata, so it is much cheaper to
+//! read.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,3 +1,6 @@
+//! Reads and copies the SQLite database of kine, which emulates etcd for K3s. Each write adds a row to the table `kine`, and the row's ID
+//! is the revision.
+
 use std::fs::File;
 use std::ops::Range;
 use std::path::{Path, PathBuf};

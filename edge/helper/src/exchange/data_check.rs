@@ -14,20 +14,20 @@ use crate::node::step::Step;
 /// A refusal makes the run restore the rollback copy. If that copy is unusable, nothing is refused: the live data is the better option.
 pub(crate) fn refuse_damaged_data(step: &Step<'_>) -> Result<(), Fault> {
     let (run, kind) = (step.run(), step.target().datastore);
-    let Some(kept) = run.kept.as_ref().filter(|_| step.target().verifies_data && why_copy_is_short(run).is_none())
-    else {
+    let Some(kept) = &run.kept else { return Ok(()) };
+    if !step.target().verifies_data || why_copy_is_short(run).is_some() {
         return Ok(());
-    };
+    }
     let Ok(copy) = Datastore::of_home(&Home::copied(&kept.path, kept.apart.as_ref()), kind) else { return Ok(()) };
     let Ok(copy) = Keys::read(&copy) else { return Ok(()) };
-    let found = Datastore::of_home(&step.home(), kind).and_then(|live| {
+    let damage_result = Datastore::of_home(&step.home(), kind).and_then(|live| {
         let live = Keys::read(&live)?;
         match find_damage(&copy, &live)? {
             None => find_reinstall(Some(&copy), &live),
             damage => Ok(damage),
         }
     });
-    let why = found.unwrap_or_else(|error| Some(format!("the datastore cannot be read: {error}")));
+    let why = damage_result.unwrap_or_else(|error| Some(format!("the datastore cannot be read: {error}")));
     why.map_or(Ok(()), |why| Err(refused(why)))
 }
 

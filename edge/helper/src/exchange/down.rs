@@ -45,8 +45,10 @@ impl Down {
         let all = processes(places)?;
         let mut running = k3s_processes(&all, &step.program_dir(), &cgroup);
         // While the unit is active, listing its processes adds no information.
-        for (process, role) in running.iter().filter(|_| unit.active_state != "active") {
-            blockers.push(format!("process {} ({}) is running", process.pid, role_name(*role)));
+        if unit.active_state != "active" {
+            for (process, role) in &running {
+                blockers.push(format!("process {} ({}) is running", process.pid, role_name(*role)));
+            }
         }
         running.retain(|(_, role)| *role == K3sRole::Containerd);
         let inner = step.program_dir().join("data").to_string_lossy().into_owned();
@@ -62,7 +64,7 @@ impl Down {
         }
         // A rollback moves the `server` directory aside unchanged, so another process that reads the datastore, such as an open `sqlite3`
         // shell, does no harm.
-        if blockers.is_empty() && step.run().seen_at_turn.is_none() {
+        if blockers.is_empty() && !step.run().is_rolling_back() {
             blockers.extend(locked_by_another(step)?);
         }
         Ok(Self { unit, blockers, containerd: running.pop().map(|(process, _)| process) })
@@ -96,7 +98,7 @@ fn locked_by_another(step: &Step<'_>) -> Result<Option<String>, Fault> {
             continue;
         }
         let file = OpenOptions::new().read(true).write(true).open(&path);
-        if file.is_err() && step.sets_aside() {
+        if file.is_err() && step.is_aside_mode() {
             continue;
         }
         let file = file.attempt(|| format!("{} could not be opened", path.display()))?;

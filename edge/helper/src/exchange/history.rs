@@ -21,22 +21,22 @@ pub(crate) fn link_history(
     step: &Step<'_>,
     history: &History,
     copy: &Path,
-    apart: Option<&RelocatedDatastoreCopy>,
+    relocated: Option<&RelocatedDatastoreCopy>,
 ) -> Result<(), Fault> {
     let live = step.server();
     let what = || format!("the audit logs and etcd snapshots in {} could not be kept in place", live.display());
     // A mount point is not exchanged, so its files stay in place without links.
-    let is_mount = |name: &Path| apart.is_some_and(|it| it.mounts.iter().any(|mount| Path::new(mount) == name));
+    let is_mount = |name: &Path| relocated.is_some_and(|it| it.mounts.iter().any(|mount| Path::new(mount) == name));
     let list = |dir: &Path| -> Result<Vec<PathBuf>, Fault> {
         Ok(files_below(dir, &is_mount).attempt(what)?.into_keys().filter(|name| history.contains(name)).collect())
     };
-    let present = list(&live)?;
+    let live_files = list(&live)?;
     // Copies made by earlier versions of Belay contain the logs and snapshots that existed at that time.
     for name in list(copy)?.iter().filter(|name| inode(&copy.join(name)) != inode(&live.join(name))) {
         durable::remove(&copy.join(name)).attempt(what)?;
     }
     // A failure on one file must not prevent the others from being linked.
-    let linked: Vec<io::Result<()>> = present.iter().map(|name| link(&live, copy, name)).collect();
+    let linked: Vec<io::Result<()>> = live_files.iter().map(|name| link(&live, copy, name)).collect();
     linked.into_iter().collect::<io::Result<()>>().attempt(what)
 }
 

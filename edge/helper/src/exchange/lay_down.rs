@@ -70,7 +70,10 @@ fn links_without_content(files: &Path) -> Result<BTreeMap<PathBuf, String>, Faul
 
 /// Writes these files from the backup, makes systemd reload its units, and enables K3s' unit.
 pub(crate) fn write_missing_files(step: &Step<'_>, paths: &[String]) -> Result<(), Fault> {
-    let Some(files) = backup_files_dir(step).filter(|_| !paths.is_empty()) else { return Ok(()) };
+    let Some(files) = backup_files_dir(step) else { return Ok(()) };
+    if paths.is_empty() {
+        return Ok(());
+    }
     let links = links_without_content(&files)?;
     for path in paths.iter().map(Path::new) {
         let from = files.join(path.strip_prefix("/").unwrap_or(path));

@@ -20,7 +20,7 @@ pub(crate) fn names_a_run(content: &str) -> bool {
 }
 
 /// Sets the marker before `live` is exchanged with `other`.
-pub(crate) fn raise_marker(step: &mut Step<'_>, live: &Path, other: &Path) -> Result<(), Fault> {
+pub(crate) fn create_marker(step: &mut Step<'_>, live: &Path, other: &Path) -> Result<(), Fault> {
     install_interlock(step)?;
     let marker = step.marker();
     if mutated(Mutant::ForgetInterlock) {

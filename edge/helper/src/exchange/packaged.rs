@@ -72,11 +72,11 @@ impl Leaving {
     }
 
     fn is_of_last_start(&self, name: &str) -> bool {
-        let written = |name: &str| fs::metadata(self.manifests.join(name)).and_then(|meta| meta.modified()).ok();
-        let apart = |a: SystemTime, b| a.duration_since(b).unwrap_or_else(|earlier| earlier.duration());
+        let modified_at = |name: &str| fs::metadata(self.manifests.join(name)).and_then(|meta| meta.modified()).ok();
+        let time_between = |a: SystemTime, b| a.duration_since(b).unwrap_or_else(|earlier| earlier.duration());
         // A manifest that was disabled since may be older.
-        let start = OF_EVERY_VERSION.into_iter().filter_map(written).max();
-        start.zip(written(name)).is_some_and(|(start, file)| apart(start, file) <= ONE_START)
+        let start = OF_EVERY_VERSION.into_iter().filter_map(modified_at).max();
+        start.zip(modified_at(name)).is_some_and(|(start, file)| time_between(start, file) <= ONE_START)
     }
 
     /// Moves this version's manifests from the live directory to `aside` in the run's directory, for a binary-only rollback. With

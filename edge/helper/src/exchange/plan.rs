@@ -3,6 +3,8 @@
 //! An operation is skipped if its result already exists, because a second exchange would undo the first. Inodes and digests identify the
 //! two sides, and the intent in the journal says which one must become live. After a crash between two operations, the next `resume` or the
 //! next boot completes the plan. Until then the marker file keeps K3s down.
+//!
+//! The *kept* directory is the copy that becomes live, and the *abandoned* one is what it replaces. The *slot* holds the binary to install.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +17,7 @@ use crate::datastore;
 use crate::datastore::home::Home;
 use crate::datastore::lost::{LISTED, Lost};
 use crate::exchange::binary::{exchange_with_slot, has_binary, refill_slot_from_backup};
-use crate::exchange::marker::{drop_marker, raise_marker};
+use crate::exchange::marker::{create_marker, drop_marker};
 use crate::exchange::sides::{Exchanged, exchange_progress};
 use crate::exchange::{carry, lay_down, sides};
 use crate::facts::links::{data_links, set_links};
@@ -35,8 +37,8 @@ pub(crate) fn exchange_as_planned(
     plan: &ExchangePlan,
     stop_after: Option<usize>,
 ) -> Result<(), Fault> {
-    type Line = fn(&mut Step<'_>, &ExchangePlan) -> Result<(), Fault>;
-    let lines: [(&str, Line); 7] = [
+    type Operation = fn(&mut Step<'_>, &ExchangePlan) -> Result<(), Fault>;
+    let operations: [(&str, Operation); 7] = [
         ("creating the marker file", set_marker),
         ("raising the revision of the datastore to restore", raise_revision),
         ("carrying over user files", carry_over),
@@ -45,13 +47,13 @@ pub(crate) fn exchange_as_planned(
         ("updating the links in data/", move_links),
         ("removing the marker file", remove_marker),
     ];
-    let total = lines.len() as u64;
-    for (done, (doing, line)) in lines.into_iter().enumerate() {
+    let total = operations.len() as u64;
+    for (done, (doing, operation)) in operations.into_iter().enumerate() {
         if stop_after == Some(done) {
             return Err(failed(format!("stopped before {doing}")));
         }
         step.channel.progress(doing, done as u64, total);
-        line(step, plan)?;
+        operation(step, plan)?;
     }
     Ok(())
 }
@@ -88,7 +90,7 @@ pub(crate) fn is_begun(step: &Step<'_>, plan: &ExchangePlan) -> Result<bool, Fau
 }
 
 fn set_marker(step: &mut Step<'_>, plan: &ExchangePlan) -> Result<(), Fault> {
-    raise_marker(step, &step.server(), Path::new(&plan.keep))
+    create_marker(step, &step.server(), Path::new(&plan.keep))
 }
 
 /// Raises the revision of the kept datastore above every one that the abandoned version gave to clients. Otherwise

@@ -1,8 +1,8 @@
-//! The two sides of an exchange: the live path, and its counterpart beside it.
+//! Exchanges live paths with their counterparts in a copy. A [`Side`] is one such pair of paths.
 //!
-//! A second exchange undoes the first. So each side is identified by its inode, and the journal states before the first
-//! exchange which one is to be live. If one side is missing (a directory that was deleted, a log that SQLite removed
-//! when it was closed), the other one is moved.
+//! A second exchange would undo the first. So before the first one, the journal records the inode that becomes live (`comes`) and the inode
+//! that it replaces (`goes`), and the current inodes show whether the exchange has happened. If one of the two paths is missing (a deleted
+//! directory, or a log that SQLite removed when it was closed), the other one is renamed.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -26,27 +26,31 @@ pub(crate) enum Exchanged {
 }
 
 impl Side {
+    /// Records the current inodes. `None` if neither path exists, except for SQLite's log and index, which may appear later.
     fn new(live: &Path, beside: &Path) -> Option<Self> {
-        let (comes, goes) = (inode(beside), inode(live));
+        let incoming_inode = inode(beside);
+        let outgoing_inode = inode(live);
         let text = |path: &Path| path.to_string_lossy().into_owned();
-        let follows = ["-wal", "-shm"].iter().any(|part| text(live).ends_with(part));
-        (follows || comes.is_some() || goes.is_some()).then(|| Self {
+        let is_sqlite_log_or_index = ["-wal", "-shm"].iter().any(|part| text(live).ends_with(part));
+        (is_sqlite_log_or_index || incoming_inode.is_some() || outgoing_inode.is_some()).then(|| Self {
             live: text(live),
             beside: text(beside),
-            comes,
-            goes,
-            follows,
+            comes: incoming_inode,
+            goes: outgoing_inode,
+            follows: is_sqlite_log_or_index,
         })
     }
 
     fn is_exchanged(&self) -> Result<bool, Fault> {
-        let now = (inode(Path::new(&self.live)), inode(Path::new(&self.beside)));
+        let live_inode = inode(Path::new(&self.live));
+        let beside_inode = inode(Path::new(&self.beside));
         if self.follows {
-            return Ok(now.1 == self.goes);
+            // SQLite creates and removes these files itself, so only the outgoing inode is reliable.
+            return Ok(beside_inode == self.goes);
         }
-        if now == (self.comes, self.goes) {
+        if live_inode == self.comes && beside_inode == self.goes {
             Ok(true)
-        } else if now == (self.goes, self.comes) {
+        } else if live_inode == self.goes && beside_inode == self.comes {
             Ok(false)
         } else {
             Err(human(
@@ -72,9 +76,9 @@ impl Side {
 /// How many of these sides have been exchanged. Sides that follow another one (SQLite's log and index) do not count:
 /// K3s creates them anew when it starts.
 pub(crate) fn exchange_progress(sides: &[Side]) -> Result<Exchanged, Fault> {
-    let counted = sides.iter().filter(|side| !side.follows);
-    let done = counted.map(Side::is_exchanged).collect::<Result<Vec<bool>, Fault>>()?;
-    Ok(match (done.contains(&true), done.contains(&false)) {
+    let main_sides = sides.iter().filter(|side| !side.follows);
+    let states = main_sides.map(Side::is_exchanged).collect::<Result<Vec<bool>, Fault>>()?;
+    Ok(match (states.contains(&true), states.contains(&false)) {
         (true, true) => Exchanged::Some,
         (false, true) => Exchanged::None,
         (_, false) => Exchanged::All,
@@ -93,12 +97,12 @@ pub(crate) fn exchange_sides(sides: &[Side]) -> Result<(), Fault> {
 
 /// Lists what to exchange so that the copy at `copy` becomes live: the whole of `server`, or its entries one by one if
 /// there is a mount point in it. A datastore that is not in `server` is added.
-pub(crate) fn sides_of_copy(step: &Step<'_>, copy: &Path, apart: Option<&RelocatedDatastoreCopy>) -> Vec<Side> {
+pub(crate) fn sides_of_copy(step: &Step<'_>, copy: &Path, relocated: Option<&RelocatedDatastoreCopy>) -> Vec<Side> {
     let (server, home) = (step.server(), step.home());
-    let mounts: &[String] = apart.map_or(&[], |apart| &apart.mounts);
+    let mounts: &[String] = relocated.map_or(&[], |relocated| &relocated.mounts);
     let mut pairs_of_paths = exchangeable_parts(&server, copy, Path::new(""), mounts);
-    if let Some(apart) = apart {
-        pairs_of_paths.extend(pairs(&home, step.target().datastore, Path::new(&apart.path)));
+    if let Some(relocated) = relocated {
+        pairs_of_paths.extend(pairs(&home, step.target().datastore, Path::new(&relocated.path)));
     }
     // A log that both directories share through a hard link needs no exchange, and its inode could not show whether one happened.
     let sides = pairs_of_paths.iter().filter_map(|(live, beside)| Side::new(live, beside));

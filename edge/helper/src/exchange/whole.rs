@@ -1,4 +1,7 @@
 //! Whether `server/` and the binary belong together, so that K3s may start on them.
+//!
+//! An *exchange* replaces both with an earlier state. The *marker file* keeps K3s from starting meanwhile, and names the run that created
+//! it.
 
 use std::path::Path;
 

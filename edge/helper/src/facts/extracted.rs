@@ -110,7 +110,9 @@ pub(crate) fn hashes(data: &Path) -> Vec<String> {
 pub(crate) fn hash_named_in(binary: &Path, data: &Path) -> Result<Option<String>, Fault> {
     let named = File::open(binary).and_then(|file| named_in(file, hashes(data)));
     let mut found = named.attempt(|| format!("{} could not be read", binary.display()))?.into_iter();
-    Ok(found.next().filter(|_| found.next().is_none()))
+    // If the binary contains several of the hashes, its own is unknown.
+    let first = found.next();
+    Ok(if found.next().is_none() { first } else { None })
 }
 
 /// The `known` hashes that a binary contains. The binary is read in chunks, because a small node cannot spare 100 MB of memory.
@@ -131,12 +133,12 @@ fn named_in(mut binary: impl Read, mut known: Vec<String>) -> io::Result<Vec<Str
 
 /// Every run of exactly 64 hex digits. Each includes an offset that is a multiple of 64, so the search skips most of a 100 MB binary.
 fn hashes_in(bytes: &[u8]) -> Vec<&[u8]> {
-    let run_at = |place| {
+    let run_at = |offset| {
         let (before, after) =
-            bytes.split_at_checked(place).filter(|it| it.1.first().is_some_and(u8::is_ascii_hexdigit))?;
+            bytes.split_at_checked(offset).filter(|it| it.1.first().is_some_and(u8::is_ascii_hexdigit))?;
         let back = before.iter().rev().take(LENGTH).take_while(|byte| byte.is_ascii_hexdigit()).count();
         let ahead = after.iter().take(LENGTH + 1).take_while(|byte| byte.is_ascii_hexdigit()).count();
-        bytes.get(place - back..place + ahead).filter(|run| run.len() == LENGTH)
+        bytes.get(offset - back..offset + ahead).filter(|run| run.len() == LENGTH)
     };
     (0..bytes.len()).step_by(LENGTH).filter_map(run_at).collect()
 }

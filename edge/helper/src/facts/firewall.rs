@@ -1,3 +1,5 @@
+//! Finds out which iptables backend the host uses, and whether firewalld or ufw is enabled.
+
 use std::fs;
 use std::io::ErrorKind;
 

@@ -1,3 +1,5 @@
+//! Lists the packages whose versions are pinned in dpkg, dnf or zypper.
+
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, ErrorKind};
 use std::path::Path;

@@ -13,7 +13,7 @@ use crate::files::node_paths::NodePaths;
 const OTHER_ENDINGS: [&str; 7] = ["conf", "disabled", "bak", "orig", "rpmnew", "rpmsave", "swp"];
 const DEADLINE_MARK: &str = "belay-deadline:";
 const KIND_MARK: &str = "belay-hook:";
-const LONGEST: Span = Span::seconds(24 * 60 * 60);
+const MAX_DEADLINE: Span = Span::seconds(24 * 60 * 60);
 
 impl NodePaths {
     pub(crate) fn hook(&self, name: &str) -> PathBuf {
@@ -61,7 +61,7 @@ fn hook(places: &NodePaths, name: &str) -> Option<HookFacts> {
         return None;
     }
     let deadline = deadline_in(&text);
-    let kind = marked(&text, KIND_MARK);
+    let kind = comment_value(&text, KIND_MARK);
     let is_plain = name.len() <= 64 && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
     let is_of_windows =
         is_script && (!head.starts_with(b"#!") || text.split('\n').next().is_some_and(|it| it.contains('\r')));
@@ -98,7 +98,7 @@ fn unreadable(name: &str, error: &std::io::Error) -> HookFacts {
 }
 
 /// The text after `mark` in one of the first comments, in lower case.
-fn marked(text: &str, mark: &str) -> Option<String> {
+fn comment_value(text: &str, mark: &str) -> Option<String> {
     text.lines().take(20).find_map(|line| {
         let comment = line.trim().strip_prefix('#')?.trim().to_lowercase();
         Some(comment.strip_prefix(mark)?.trim().to_owned())
@@ -106,8 +106,8 @@ fn marked(text: &str, mark: &str) -> Option<String> {
 }
 
 fn deadline_in(text: &str) -> Result<Span, String> {
-    let Some(named) = marked(text, DEADLINE_MARK) else { return Ok(HookFacts::USUAL_DEADLINE) };
-    let deadline = named.parse().ok().filter(|deadline| (Span::seconds(1)..=LONGEST).contains(deadline));
+    let Some(named) = comment_value(text, DEADLINE_MARK) else { return Ok(HookFacts::USUAL_DEADLINE) };
+    let deadline = named.parse().ok().filter(|deadline| (Span::seconds(1)..=MAX_DEADLINE).contains(deadline));
     deadline.ok_or_else(|| format!("its `{DEADLINE_MARK}` is not a duration between 1s and 24h, such as 10m"))
 }
 

@@ -11,7 +11,7 @@ use belay_config::MASKED;
 use crate::facts::config::Config;
 use crate::facts::launch::with_words_of_k3s;
 use crate::facts::unit::Unit;
-use crate::files::command::run_well;
+use crate::files::command::run_checked;
 use crate::files::node_paths::NodePaths;
 
 /// The last lines of the unit's log and of containerd's. A log that cannot be read is empty.
@@ -38,7 +38,7 @@ pub fn log(places: &NodePaths, unit: &str, data_dir: &Path, lines: u32) -> (Vec<
 fn journal(places: &NodePaths, unit: &str, form: &str, lines: u32) -> String {
     let mut command = Command::new(&places.journalctl);
     command.args(["--no-pager", "-q", "-o", form, "-n", &lines.to_string(), "-u", unit]);
-    run_well(&mut command, Duration::from_secs(20)).map(|output| output.stdout).unwrap_or_default()
+    run_checked(&mut command, Duration::from_secs(20)).map(|output| output.stdout).unwrap_or_default()
 }
 
 /// The file that K3s writes its log to (`log:` or `--log`). journald then has only systemd's lines, and what K3s prints before it opens the
@@ -53,35 +53,35 @@ pub(crate) fn own_file(places: &NodePaths, unit: &str) -> Option<PathBuf> {
 /// the journal's last line, in seconds since 1970.
 fn join_with_file(journal: Vec<String>, entry: Option<u64>, file: &Path, lines: u32) -> Vec<String> {
     let Ok(text) = tail(file) else { return journal };
-    let written = file.metadata().and_then(|meta| meta.modified()).ok();
-    let written = written.and_then(|at| at.duration_since(UNIX_EPOCH).ok()).map_or(0, |at| at.as_secs());
-    let own = last_lines(&text, lines);
-    let (older, newer) = if entry.unwrap_or(0) > written { (own, journal) } else { (journal, own) };
+    let modified_at = file.metadata().and_then(|meta| meta.modified()).ok();
+    let modified_at = modified_at.and_then(|at| at.duration_since(UNIX_EPOCH).ok()).map_or(0, |at| at.as_secs());
+    let file_lines = last_lines(&text, lines);
+    let (older, newer) = if entry.unwrap_or(0) > modified_at { (file_lines, journal) } else { (journal, file_lines) };
     let room = usize::try_from(lines).unwrap_or(usize::MAX).saturating_sub(newer.len());
     let skip = older.len().saturating_sub(room);
     older.into_iter().skip(skip).chain(newer).collect()
 }
 
 /// The placeholder for the last message of a unit whose log is empty.
-pub(crate) const NOTHING_SAID: &str = "(its log is empty)";
+pub(crate) const EMPTY_LOG: &str = "(its log is empty)";
 
 /// The last line of the unit's log that reports an error, or else its last line.
-pub(crate) fn last_words(places: &NodePaths, unit: &str, data_dir: &Path) -> String {
+pub(crate) fn last_log_error(places: &NodePaths, unit: &str, data_dir: &Path) -> String {
     last_error(&log(places, unit, data_dir, 1000).0)
 }
 
-/// Like `last_words`, but only for what the unit's processes have printed since the Unix time `since`. An earlier start may have reported a
-/// different error.
-pub(crate) fn last_words_since(places: &NodePaths, unit: &str, since: u64) -> String {
+/// Like `last_log_error`, but only for what the unit's processes have printed since the Unix time `since`. An earlier start may have
+/// reported a different error.
+pub(crate) fn last_log_error_since(places: &NodePaths, unit: &str, since: u64) -> String {
     let mut command = Command::new(&places.journalctl);
     let since = format!("--since=@{since}");
     command.args(["--no-pager", "-q", "-o", "cat", "-n", "300", &since, "-u", unit, "_TRANSPORT=stdout"]);
-    let printed = run_well(&mut command, Duration::from_secs(20)).map(|output| output.stdout).unwrap_or_default();
+    let printed = run_checked(&mut command, Duration::from_secs(20)).map(|output| output.stdout).unwrap_or_default();
     last_error(&last_lines(&printed, 300))
 }
 
 fn last_error(lines: &[String]) -> String {
-    belay_facts::last_error(lines).map_or_else(|| NOTHING_SAID.to_owned(), |line| line.chars().take(400).collect())
+    belay_facts::last_error(lines).map_or_else(|| EMPTY_LOG.to_owned(), |line| line.chars().take(400).collect())
 }
 
 fn last_lines(text: &str, lines: u32) -> Vec<String> {

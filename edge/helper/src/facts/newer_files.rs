@@ -1,3 +1,5 @@
+//! Finds configuration files that have changed since K3s started.
+
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;

@@ -37,8 +37,8 @@ fn read(places: &NodePaths, needed: &[PathBuf]) -> Option<NextBoot> {
     let mounts: BTreeMap<PathBuf, String> =
         text_or_empty(&places.proc.join("self/mountinfo")).ok()?.lines().filter_map(mount).collect();
     let shares = mounts.iter().filter(|(at, kind)| SHARES.contains(&kind.as_str()) && !at.starts_with(&places.kubelet));
-    let named = |(at, kind): (&PathBuf, &String)| format!("{} ({kind})", at.display());
-    let network_mounts = shares.map(named).collect();
+    let describe = |(at, kind): (&PathBuf, &String)| format!("{} ({kind})", at.display());
+    let network_mounts = shares.map(describe).collect();
     // In a container, the kernel survives a restart, and the host sets up the mounts.
     if places.run.join("systemd/container").exists() {
         let now = TUNABLES.map(|(name, ..)| {
@@ -59,16 +59,18 @@ fn read(places: &NodePaths, needed: &[PathBuf]) -> Option<NextBoot> {
             .any(|point| fs::canonicalize(&point).unwrap_or(point) == at)
     };
     // The initramfs mounts these two, and ZFS keeps a list of its own.
-    let returns = |at: &Path, kind: &str| {
+    let is_mounted_at_boot = |at: &Path, kind: &str| {
         ["/", "/usr"].map(Path::new).contains(&at) || kind == "zfs" || in_fstab(at) || has_mount_unit(places, at)
     };
-    let lost = mounts.iter().filter(|(at, kind)| needed.iter().any(|path| path.starts_with(at)) && !returns(at, kind));
+    let lost = mounts
+        .iter()
+        .filter(|(at, kind)| needed.iter().any(|path| path.starts_with(at)) && !is_mounted_at_boot(at, kind));
     let has_swap = text(&places.proc.join("swaps")).lines().count() > 1;
     let swap =
         at_boot.iter().filter(|[.., kind]| *kind == "swap" && !has_swap).map(|[source, ..]| (*source).to_owned());
     Some(NextBoot {
         wrong_sysctls: wrong_sysctls(&sysctls_at_boot(places)),
-        lost_mounts: lost.map(named).collect(),
+        lost_mounts: lost.map(describe).collect(),
         returning_swap: swap.collect(),
         network_mounts,
     })

@@ -48,12 +48,14 @@ pub(crate) fn posture(places: &NodePaths, unit: &str, data_dir: &Path) -> Result
     // Do not use the whole control group: it also contains the shims, and a pod may use the host network.
     let mut pids: BTreeSet<u32> =
         k3s_processes(&all, data_dir, &unit.control_group).into_iter().map(|(process, _)| process.pid).collect();
-    pids.extend((unit.main_pid != 0).then_some(unit.main_pid));
-    let held = sockets::open_files(&places.proc, &pids);
+    if unit.main_pid != 0 {
+        pids.insert(unit.main_pid);
+    }
+    let open_paths = sockets::open_files(&places.proc, &pids);
 
-    let own_log = config.as_ref().and_then(|config| config.last("log")).map(PathBuf::from);
-    let own_log = own_log.and_then(|file| file.canonicalize().ok()).filter(|file| held.contains(file));
-    let components = start_log::flags(places, &unit.invocation, own_log.as_deref(), is_agent);
+    let log_file = config.as_ref().and_then(|config| config.last("log")).map(PathBuf::from);
+    let log_file = log_file.and_then(|file| file.canonicalize().ok()).filter(|file| open_paths.contains(file));
+    let components = start_log::flags(places, &unit.invocation, log_file.as_deref(), is_agent);
     let process = places.proc.join(unit.main_pid.to_string());
     let files = NamedFiles::of_process(&process, places.is_clone());
 
@@ -61,7 +63,7 @@ pub(crate) fn posture(places: &NodePaths, unit: &str, data_dir: &Path) -> Result
     reading.without = missing_components(config.as_ref(), is_agent);
     key_files::add(&mut reading, data_dir, &kubeconfig(places, config.as_ref(), data_dir));
     let has_etcd = !reading.without.contains("etcd");
-    let open = sockets::open_ports(&places.proc, &process, &held).filter(|_| unit.main_pid != 0);
+    let open = sockets::open_ports(&places.proc, &process, &open_paths).filter(|_| unit.main_pid != 0);
     reading.ports = open.map(|ports| Ports {
         usual: configured::usual_ports(config.as_ref(), is_agent, has_etcd),
         configured: config.as_ref().map(|config| configured::ports(config, data_dir, &files)).unwrap_or_default(),
@@ -70,8 +72,9 @@ pub(crate) fn posture(places: &NodePaths, unit: &str, data_dir: &Path) -> Result
     if let Some(config) = &config {
         reading.configured = configured::values(config, data_dir, &files);
         // The startup log may have been rotated away. The encryption configuration of K3s still shows whether it encrypts Secrets.
-        let own_keys = configured::own_encryption(config, data_dir, &files).filter(|_| !components.contains_key(API));
-        reading.values.extend(own_keys.map(|provider| (key::ENCRYPTION.to_owned(), provider)));
+        let k3s_provider =
+            configured::own_encryption(config, data_dir, &files).filter(|_| !components.contains_key(API));
+        reading.values.extend(k3s_provider.map(|provider| (key::ENCRYPTION.to_owned(), provider)));
     }
     Ok(reading)
 }

@@ -1,3 +1,5 @@
+//! Reads `registries.yaml`, in which K3s is given its registry mirrors.
+
 use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -57,9 +59,10 @@ fn mirrors_in(text: &str) -> Option<Vec<RegistryMirror>> {
             mirror.unknown.push(key.to_owned());
         }
         if key == "endpoint" && !value.is_empty() {
-            let (scheme, place) = value.split_once("://").map_or((None, value.as_str()), |(s, place)| (Some(s), place));
-            let place = place.rsplit_once('@').map_or(place, |(_, place)| place);
-            let endpoint = scheme.map_or_else(|| place.to_owned(), |scheme| format!("{scheme}://{place}"));
+            let (scheme, address) =
+                value.split_once("://").map_or((None, value.as_str()), |(s, address)| (Some(s), address));
+            let address = address.rsplit_once('@').map_or(address, |(_, address)| address);
+            let endpoint = scheme.map_or_else(|| address.to_owned(), |scheme| format!("{scheme}://{address}"));
             if let Some(mirror) = found.last_mut() {
                 mirror.endpoints.push(endpoint);
             }

@@ -59,17 +59,17 @@ fn setting<'a>(found: &'a Installation, key: &str) -> Option<&'a str> {
 /// `private-registry`, `resolv-conf` or `image-credential-provider-config`.
 fn files_to_read(found: &Installation) -> Vec<(&'static str, &str)> {
     let is_server = found.role == NodeRole::Server;
-    let is_on = |switch: &str| setting(found, switch) != Some("true");
+    let is_not_disabled = |switch: &str| setting(found, switch) != Some("true");
     let mut flags = vec!["token-file", "vpn-auth-file"];
     if is_server {
         flags.push("agent-token-file");
     }
-    if setting(found, "flannel-backend") != Some("none") && is_on("disable-agent") {
+    if setting(found, "flannel-backend") != Some("none") && is_not_disabled("disable-agent") {
         flags.extend(["flannel-conf", "flannel-cni-conf"]);
     }
     let mut files: Vec<_> = flags.into_iter().filter_map(|flag| Some((flag, setting(found, flag)?))).collect();
     let components = OF_AGENTS.into_iter().chain(OF_SERVERS.into_iter().filter(|_| is_server));
-    for (flag, _) in components.filter(|(_, switch)| is_on(switch)) {
+    for (flag, _) in components.filter(|(_, switch)| is_not_disabled(switch)) {
         // If an argument is repeated, the last value wins.
         let arguments = found.config.effective(flag).into_iter();
         let arguments: BTreeMap<&str, &str> =

@@ -25,12 +25,12 @@ use crate::facts::launch::role;
 use crate::facts::process::{Process, data_root, processes};
 use crate::facts::registries::mirrors;
 use crate::facts::start_inputs::missing_inputs;
-use crate::files::command::run_well;
+use crate::files::command::run_checked;
 use crate::files::node_paths::NodePaths;
 
 /// Limits on the size and the number of manifest files; files beyond them are skipped. The manifests of an entire cluster stay within these
 /// limits.
-const LONGEST: u64 = 4 * 1024 * 1024;
+const MAX_MANIFEST_BYTES: u64 = 4 * 1024 * 1024;
 const MAX_FILES: usize = 500;
 
 /// The sysctls that a kubelet with `protect-kernel-defaults` requires, and those that pod networking needs.
@@ -39,12 +39,12 @@ const SYSCTLS: &str = "kernel/keys/root_maxbytes kernel/keys/root_maxkeys kernel
     net/ipv6/conf/all/disable_ipv6 net/ipv6/conf/all/forwarding vm/max_map_count vm/overcommit_memory vm/panic_on_oom";
 
 /// `timedatectl` may have to start a service of systemd first.
-const CLOCK: Duration = Duration::from_secs(2);
+const TIMEDATECTL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Reads small files, and asks systemd.
-pub(crate) fn look(places: &NodePaths, data_dir: &Path, found: Option<&Installation>) -> Surroundings {
+pub(crate) fn read_surroundings(places: &NodePaths, data_dir: &Path, found: Option<&Installation>) -> Surroundings {
     let number = |path: &str| text(&places.proc.join(path))?.trim().parse().ok();
-    let counted = |path: &str, key: &str, unit: u64| {
+    let read_counter = |path: &str, key: &str, unit: u64| {
         let text = text(&places.proc.join(path))?;
         let line = text.lines().find_map(|line| line.strip_prefix(key))?;
         Some(line.split_whitespace().next()?.parse::<u64>().ok()? * unit)
@@ -68,8 +68,8 @@ pub(crate) fn look(places: &NodePaths, data_dir: &Path, found: Option<&Installat
         cgroup_controllers: cgroup_controllers(places),
         page_size: Some(rustix::param::page_size() as u64),
         cpu_features: cpu_features(places),
-        swap: counted("meminfo", "SwapTotal:", 1024),
-        oom_kills: counted("vmstat", "oom_kill ", 1),
+        swap: read_counter("meminfo", "SwapTotal:", 1024),
+        oom_kills: read_counter("vmstat", "oom_kill ", 1),
         containerd_templates: containerd_templates(&agent.join("etc/containerd")),
         manifests,
         skipped_manifests: skipped.unwrap_or_default(),
@@ -231,7 +231,7 @@ fn containerd_drop_ins(dir: &Path) -> Option<Vec<String>> {
 /// time client has set the clock since boot.
 fn clock_synchronized(places: &NodePaths) -> Option<bool> {
     let mut command = Command::new(&places.timedatectl);
-    let answer = run_well(command.args(["show", "-p", "NTPSynchronized", "--value"]), CLOCK);
+    let answer = run_checked(command.args(["show", "-p", "NTPSynchronized", "--value"]), TIMEDATECTL_TIMEOUT);
     match answer.as_ref().map(|output| output.stdout.trim()) {
         Ok("yes") => Some(true),
         Ok("no") => Some(false),
@@ -255,7 +255,7 @@ fn manifests(dir: &Path) -> Option<(Vec<Manifest>, Vec<String>)> {
             let known = [".yaml", ".yml", ".json"].iter().any(|end| name.ends_with(end));
             if meta.is_dir() && file.components().count() < 8 {
                 pending.push(file);
-            } else if meta.is_file() && known && meta.len() <= LONGEST && found.len() < MAX_FILES {
+            } else if meta.is_file() && known && meta.len() <= MAX_MANIFEST_BYTES && found.len() < MAX_FILES {
                 let objects = named_apis(&text(&path)?);
                 if !objects.is_empty() {
                     found.push(Manifest { file: file.to_string_lossy().into_owned(), objects });

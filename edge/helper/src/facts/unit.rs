@@ -10,7 +10,7 @@ use belay_facts::Span;
 use belay_journal::crash_point;
 use belay_wire::Fault;
 
-use crate::files::command::run_well;
+use crate::files::command::run_checked;
 use crate::files::fault::Attempt as _;
 use crate::files::node_paths::NodePaths;
 
@@ -71,7 +71,8 @@ impl Unit {
         let mut command = systemctl(places);
         let properties = format!("{PROPERTIES},{}", STOP_PROPAGATION.join(","));
         command.args(["show", "--no-pager", "-p", &properties, "--", name]);
-        let output = run_well(&mut command, SYSTEMCTL).attempt(|| format!("the state of {name} could not be read"))?;
+        let output =
+            run_checked(&mut command, SYSTEMCTL).attempt(|| format!("the state of {name} could not be read"))?;
         Ok(Self::parse(name, &output.stdout))
     }
 
@@ -146,7 +147,7 @@ pub(crate) fn is_shutting_down(places: &NodePaths) -> bool {
 /// When systemd last began to read the units, at the boot or in a reload, by the monotonic clock.
 pub(crate) fn units_loaded_at(places: &NodePaths) -> Option<Duration> {
     let times = "UnitsLoadTimestampMonotonic,UnitsLoadStartTimestampMonotonic";
-    let shown = run_well(systemctl(places).args(["show", "--value", "-p", times]), SYSTEMCTL).ok()?;
+    let shown = run_checked(systemctl(places).args(["show", "--value", "-p", times]), SYSTEMCTL).ok()?;
     shown
         .stdout
         .lines()
@@ -157,7 +158,7 @@ pub(crate) fn units_loaded_at(places: &NodePaths) -> Option<Duration> {
 }
 
 /// How long to wait before polling a starting unit again. Polling takes CPU time that K3s needs, especially on a slow machine.
-pub(crate) fn pause_after_look(took: Duration) -> Duration {
+pub(crate) fn pause_after_poll(took: Duration) -> Duration {
     took.saturating_mul(20).clamp(Duration::from_millis(200), Duration::from_secs(1))
 }
 
@@ -166,7 +167,7 @@ pub(crate) fn queue(places: &NodePaths, verb: &str, name: &str) -> Result<(), Fa
     let mut command = systemctl(places);
     command.args(["--no-block", verb, "--", name]);
     crash_point(format_args!("queueing {verb} {name}"));
-    run_well(&mut command, SYSTEMCTL).attempt(|| format!("systemd did not accept the job `{verb} {name}`"))?;
+    run_checked(&mut command, SYSTEMCTL).attempt(|| format!("systemd did not accept the job `{verb} {name}`"))?;
     crash_point(format_args!("queued {verb} {name}"));
     Ok(())
 }
@@ -175,18 +176,19 @@ pub(crate) fn queue(places: &NodePaths, verb: &str, name: &str) -> Result<(), Fa
 /// crash loop.
 pub(crate) fn reset_failed(places: &NodePaths, name: &str) {
     // This fails if systemd has unloaded the unit meanwhile, and then there is nothing to forget.
-    let _ = run_well(systemctl(places).args(["reset-failed", "--", name]), SYSTEMCTL);
+    let _ = run_checked(systemctl(places).args(["reset-failed", "--", name]), SYSTEMCTL);
 }
 
 /// Runs a `systemctl` command that returns immediately, for one of Belay's own units. `what` describes its failure.
 pub(crate) fn command(places: &NodePaths, words: &[&str], what: impl FnOnce() -> String) -> Result<(), Fault> {
-    run_well(systemctl(places).args(words), SYSTEMCTL).attempt(what)?;
+    run_checked(systemctl(places).args(words), SYSTEMCTL).attempt(what)?;
     Ok(())
 }
 
 pub(crate) fn daemon_reload(places: &NodePaths) -> Result<(), Fault> {
     let mut command = systemctl(places);
-    run_well(command.arg("daemon-reload"), Duration::from_secs(90)).attempt(|| "systemd did not reload its units")?;
+    run_checked(command.arg("daemon-reload"), Duration::from_secs(90))
+        .attempt(|| "systemd did not reload its units")?;
     crash_point(format_args!("reloaded"));
     Ok(())
 }

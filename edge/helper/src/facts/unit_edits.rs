@@ -30,17 +30,18 @@ pub(crate) fn has_unread_edit(places: &NodePaths, unit: &Unit) -> bool {
 fn is_edited_after(places: &NodePaths, unit: &Unit, loaded: Duration) -> bool {
     let is_newer_or_gone =
         |path: &String| !fs::metadata(path).and_then(|it| it.modified()).is_ok_and(|at| at <= UNIX_EPOCH + loaded);
-    let mut read = std::iter::once(&unit.fragment).chain(&unit.drop_ins).filter(|path| !is_written_by_a_program(path));
+    let mut loaded_files =
+        std::iter::once(&unit.fragment).chain(&unit.drop_ins).filter(|path| !is_written_by_a_program(path));
     let dirs =
         std::iter::once(&places.units).chain(&places.vendor_units).map(|dir| dir.join(format!("{}.d", unit.name)));
-    let mut there = dirs
+    let mut drop_in_names = dirs
         .flat_map(|dir| fs::read_dir(dir).into_iter().flatten().flatten())
         .filter_map(|it| it.file_name().into_string().ok());
     let is_added = |name: String| {
         let counts = name.ends_with(".conf") && !name.starts_with('.') && name != INTERLOCK;
         counts && !unit.drop_ins.iter().any(|path| Path::new(path).ends_with(&name))
     };
-    read.any(is_newer_or_gone) || there.any(is_added)
+    loaded_files.any(is_newer_or_gone) || drop_in_names.any(is_added)
 }
 
 /// Generators, including LXC's, rewrite their files at each reload, and `systemctl set-property` takes effect immediately.

@@ -1,3 +1,5 @@
+//! Runs child processes with a time limit, and collects their output.
+
 use std::io::{self, BufRead as _, Read};
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
@@ -88,14 +90,14 @@ fn collect_output(
     };
     let stdout = child.stdout.take().map(collect);
     let stderr = child.stderr.take().map(collect);
-    let mut asked = Instant::now();
+    let mut last_check = Instant::now();
     let status = loop {
         if let Some(status) = child.try_wait().map_err(failed)? {
             break status;
         }
-        let is_due = asked.elapsed() >= Duration::from_millis(250);
+        let is_due = last_check.elapsed() >= Duration::from_millis(250);
         if is_due {
-            asked = Instant::now();
+            last_check = Instant::now();
         }
         let is_late = Instant::now() >= deadline;
         if is_late || is_due && !is_wanted() {
@@ -118,7 +120,7 @@ fn collect_output(
 }
 
 /// Like [`run`], but a status other than 0 is an error that quotes the program.
-pub(crate) fn run_well(command: &mut Command, within: Duration) -> Result<Output, CommandError> {
+pub(crate) fn run_checked(command: &mut Command, within: Duration) -> Result<Output, CommandError> {
     let output = run(command, within)?;
     if output.status.success() {
         return Ok(output);
@@ -211,7 +213,7 @@ mod tests {
     fn a_killed_program_is_an_error_that_mentions_memory() {
         let mut shell = Command::new("sh");
         shell.args(["-c", "echo half; kill -9 $$"]);
-        let error = run_well(&mut shell, Duration::from_secs(30)).unwrap_err();
+        let error = run_checked(&mut shell, Duration::from_secs(30)).unwrap_err();
         assert!(matches!(error, CommandError::Killed { signal: 9, .. }), "{error}");
         assert!(error.to_string().contains("memory"), "{error}");
     }

@@ -1,3 +1,5 @@
+//! Computes and caches the SHA-256 digests of files.
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs::{self, File};

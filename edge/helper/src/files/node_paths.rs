@@ -53,7 +53,7 @@ impl NodePaths {
     pub fn host() -> Self {
         let mut places = Self::under(Path::new("/"));
         places.own_exe = "/proc/self/exe".into();
-        places.helper = place_of_helper(&std::fs::read_to_string(places.boot_unit()).unwrap_or_default(), is_read_only);
+        places.helper = helper_path(&std::fs::read_to_string(places.boot_unit()).unwrap_or_default(), is_read_only);
         // NixOS keeps its binaries only there.
         places.programs.push("/run/current-system/sw/bin".into());
         places.systemctl = "systemctl".into();
@@ -164,7 +164,7 @@ pub(crate) fn mount_point(text: &str) -> PathBuf {
 }
 
 /// An unfinished run keeps the path that its boot unit names, even if a preferred location has become writable since.
-fn place_of_helper(boot_unit: &str, is_read_only: impl Fn(&Path) -> bool) -> PathBuf {
+fn helper_path(boot_unit: &str, is_read_only: impl Fn(&Path) -> bool) -> PathBuf {
     let all = belay_wire::PREFIXES.map(|prefix| Path::new(prefix).join("sbin/belay-helper"));
     let named = all.iter().find(|path| boot_unit.contains(&format!("ExecStart={} ", path.display())));
     let [usual, ..] = &all;
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn the_helper_goes_to_the_first_place_that_takes_it_and_stays_there_for_its_run() {
-        let place = |unit, closed: &[&str]| place_of_helper(unit, |dir| closed.iter().any(|it| dir.starts_with(it)));
+        let place = |unit, closed: &[&str]| helper_path(unit, |dir| closed.iter().any(|it| dir.starts_with(it)));
         assert_eq!(place("", &[]), Path::new("/usr/local/sbin/belay-helper"));
         assert_eq!(place("", &["/usr"]), Path::new("/opt/sbin/belay-helper"));
         assert_eq!(place("", &["/usr", "/opt"]), Path::new("/var/lib/belay/sbin/belay-helper"));

@@ -81,13 +81,13 @@ impl<'a> TreeCopy<'a> {
         }
         let is_linked = kind.is_file() && (self.linked)(name);
         // Writing to a file that has a second name would change that one too.
-        let can_stay = |old: &Metadata| {
+        let can_reuse = |old: &Metadata| {
             kind.is_dir() && old.is_dir() || kind.is_file() && !is_linked && old.is_file() && old.nlink() == 1
         };
-        let stays = if_exists(fs::symlink_metadata(to)).attempt(what)?.is_some_and(|old| can_stay(&old));
-        if stays { remove_lost_xattrs(from, to) } else { remove(to) }.attempt(what)?;
+        let is_reused = if_exists(fs::symlink_metadata(to)).attempt(what)?.is_some_and(|old| can_reuse(&old));
+        if is_reused { remove_lost_xattrs(from, to) } else { remove(to) }.attempt(what)?;
         if kind.is_dir() {
-            if !stays {
+            if !is_reused {
                 // Only root may enter the copy until its own mode is set at the end: `state.db` has mode 0644, and only
                 // its directories protect it.
                 fs::DirBuilder::new().mode(0o700).create(to).attempt(what)?;
@@ -102,7 +102,7 @@ impl<'a> TreeCopy<'a> {
             fs::hard_link(from, to).attempt(what)?;
             self.copied.bytes += meta.len();
         } else if kind.is_file() {
-            let updated = write_file(from, to, stays, self.mode, self.progress).attempt(what)?;
+            let updated = write_file(from, to, is_reused, self.mode, self.progress).attempt(what)?;
             crash_point(format_args!("copied {}", to.display()));
             self.copied.bytes += updated.length;
             self.copied.written += updated.written;
@@ -125,13 +125,16 @@ impl<'a> TreeCopy<'a> {
                 continue;
             }
             // A tool that writes manifests may have renamed its temporary file since the listing.
-            let look =
+            let read_metadata =
                 || if_exists(fs::symlink_metadata(&from)).attempt(|| format!("{} could not be copied", from.display()));
-            let Some(meta) = look()? else { continue };
+            let Some(meta) = read_metadata()? else { continue };
             match self.write(&from, &to, &name, &meta) {
-                Ok(is_wanted) => wanted.extend(is_wanted.then_some(entry)),
+                Ok(true) => {
+                    wanted.insert(entry);
+                }
+                Ok(false) => {}
                 // A running etcd renames and removes the segments of its log.
-                Err(_) if self.mode == Mode::Live && look()?.is_none_or(|now| now.ino() != meta.ino()) => {
+                Err(_) if self.mode == Mode::Live && read_metadata()?.is_none_or(|now| now.ino() != meta.ino()) => {
                     self.unsynced.retain(|path| !path.starts_with(&to));
                 }
                 Err(fault) => return Err(fault),

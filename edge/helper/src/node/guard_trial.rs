@@ -53,14 +53,14 @@ impl Trial {
 /// Starts the watchdog as its timer does, and fails unless it would be able to roll back.
 pub(crate) fn try_guard(step: &Step<'_>) -> Result<(), Fault> {
     let (places, binary) = (step.places, step.binary());
-    let directories = [binary.parent().map(Path::to_path_buf), Some(step.data_dir()), step.apart()];
+    let directories = [binary.parent().map(Path::to_path_buf), Some(step.data_dir()), step.relocated_dir()];
     Trial::Asked(directories.into_iter().flatten().chain([places.units.clone()]).collect()).write(places)?;
     let mut why = "it did not respond".to_owned();
     for _ in 0..STARTS {
         let started = command(places, &["start", "--", LEASE_UNIT], || format!("{LEASE_UNIT} failed"));
         match (Trial::read(places), started) {
             (None, Ok(())) => return Ok(()),
-            (Some(Trial::Failed(lacks)), _) => why = lacks,
+            (Some(Trial::Failed(reason)), _) => why = reason,
             (_, Err(fault)) => why = fault.message,
             (Some(Trial::Asked(_)), Ok(())) => {}
         }

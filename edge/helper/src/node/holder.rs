@@ -1,4 +1,7 @@
 //! The fence: which run and which coordinator may change this node.
+//!
+//! A *generation* numbers the takeovers of a run: a coordinator that resumes it, the watchdog and the boot unit each take a higher one. A
+//! *channel* numbers the connections of one coordinator. Requests with an older generation or channel are refused.
 
 use std::fs;
 
@@ -57,13 +60,13 @@ pub(crate) fn refuse_another(
     generation: u64,
     by: Option<&Coordinator>,
 ) -> Result<(), Fault> {
-    let another = holder.by.as_ref().zip(by).is_some_and(|(holder, by)| !holder.is_same(by));
-    if generation != holder.generation || !another {
+    let is_other_process = holder.by.as_ref().zip(by).is_some_and(|(holder, by)| !holder.is_same(by));
+    if generation != holder.generation || !is_other_process {
         return Ok(());
     }
-    let words = holder_words(places, holder.by.as_ref());
+    let holder_clause = describe_holder(places, holder.by.as_ref());
     let message = format!(
-        "generation {generation} of run {0} belongs to another process: this node is locked{words}; \
+        "generation {generation} of run {0} belongs to another process: this node is locked{holder_clause}; \
          `belay resume {0}` takes it over",
         holder.run
     );
@@ -71,7 +74,7 @@ pub(crate) fn refuse_another(
 }
 
 /// For example ", on behalf of root on n1 (process 7) since …, which is still running".
-fn holder_words(places: &NodePaths, by: Option<&Coordinator>) -> String {
+fn describe_holder(places: &NodePaths, by: Option<&Coordinator>) -> String {
     by.map_or_else(String::new, |by| {
         format!(", on behalf of {by} since {}, {}", by.since(), coordinator_life(places, Some(by)).clause())
     })
@@ -80,11 +83,11 @@ fn holder_words(places: &NodePaths, by: Option<&Coordinator>) -> String {
 /// Refuses a request whose run, generation or channel does not hold this node. The refusal names the holder.
 pub(crate) fn admit(places: &NodePaths, mutation: &Mutation, by: Option<Coordinator>) -> Result<(), Fault> {
     let fenced = |message: String| Err(fault(FaultKind::Fenced, message));
-    let open = open_runs(places);
+    let unfinished_runs = open_runs(places);
     // A later version of Belay did something in this run that this version does not understand. Do not act on top
     // of it.
-    let own = open.iter().find(|run| run.id == mutation.run);
-    if let Some(later) = own.and_then(|run| run.later.as_ref()) {
+    let this_run = unfinished_runs.iter().find(|run| run.id == mutation.run);
+    if let Some(later) = this_run.and_then(|run| run.later.as_ref()) {
         let hint = Some(later.hint(&mutation.run));
         return Err(Fault {
             code: ErrorCode::VersionMismatch,
@@ -92,19 +95,19 @@ pub(crate) fn admit(places: &NodePaths, mutation: &Mutation, by: Option<Coordina
             ..refused(format!("run {} {later}", mutation.run))
         });
     }
-    if let Some(other) = open.iter().find(|other| other.id != mutation.run) {
+    if let Some(other) = unfinished_runs.iter().find(|other| other.id != mutation.run) {
         let holder = Holder::read(places)?.filter(|holder| holder.run == other.id);
-        let words = holder_words(places, holder.and_then(|holder| holder.by).as_ref());
+        let holder_clause = describe_holder(places, holder.and_then(|holder| holder.by).as_ref());
         // A run that requests its first fence has changed nothing yet, so the helper answers `Refused`. Every other request, including a
         // probe, gets `Fenced`.
-        let fresh = matches!(mutation.op, Op::Fence(_)) && mutation.way == StepMode::Do;
-        let kind = if fresh { FaultKind::Refused } else { FaultKind::Fenced };
+        let is_fence_step = matches!(mutation.op, Op::Fence(_)) && mutation.way == StepMode::Do;
+        let kind = if is_fence_step { FaultKind::Refused } else { FaultKind::Fenced };
         if let Some(later) = &other.later {
-            let message = format!("this node is locked by unfinished run {}{words}; it {later}", other.id);
+            let message = format!("this node is locked by unfinished run {}{holder_clause}; it {later}", other.id);
             return Err(fault(kind, message).with_code(ErrorCode::RunUnfinished).with_hint(later.hint(&other.id)));
         }
         let message = format!(
-            "this node is locked by unfinished run {0} ({1}){words}; on the machine that started it, \
+            "this node is locked by unfinished run {0} ({1}){holder_clause}; on the machine that started it, \
              `belay watch {0}` follows it, `belay halt {0}` stops it, and `belay resume {0}` or \
              `belay rollback {0}` ends it",
             other.id, other.last
@@ -113,7 +116,7 @@ pub(crate) fn admit(places: &NodePaths, mutation: &Mutation, by: Option<Coordina
     }
     let holder = Holder::read(places)?;
     // A clone must exist before it can be fenced.
-    let taking = matches!(mutation.op, Op::Fence(_) | Op::MakeClone(_));
+    let takes_node = matches!(mutation.op, Op::Fence(_) | Op::MakeClone(_));
     if let Some(holder) = holder.as_ref().filter(|holder| holder.run == mutation.run) {
         refuse_another(places, holder, mutation.generation, by.as_ref())?;
     }
@@ -126,7 +129,7 @@ pub(crate) fn admit(places: &NodePaths, mutation: &Mutation, by: Option<Coordina
                 mutation.generation,
                 holder.run,
                 holder.generation,
-                holder_words(places, holder.by.as_ref())
+                describe_holder(places, holder.by.as_ref())
             ));
         }
         Some(holder)
@@ -139,7 +142,7 @@ pub(crate) fn admit(places: &NodePaths, mutation: &Mutation, by: Option<Coordina
             ));
         }
         // A probe must not change the fence, and the step `fence` writes the fence itself.
-        Some(holder) if holder.run == mutation.run && (taking || mutation.way == StepMode::Probe) => {}
+        Some(holder) if holder.run == mutation.run && (takes_node || mutation.way == StepMode::Probe) => {}
         Some(holder)
             if holder.run == mutation.run
                 && (mutation.generation, mutation.channel) > (holder.generation, holder.channel) =>
@@ -154,12 +157,12 @@ pub(crate) fn admit(places: &NodePaths, mutation: &Mutation, by: Option<Coordina
         Some(_)
             if matches!(mutation.op, Op::Cleanup(_))
                 && run_here(places, &mutation.run)?.is_none_or(|run| run.ended.is_none() || run.fenced.is_none()) => {}
-        Some(holder) if !taking => {
+        Some(holder) if !takes_node => {
             return fenced(format!("run {} has since taken over this node; run {} is over", holder.run, mutation.run));
         }
         // The step `fence` failed before it wrote the fence. The run holds nothing, so it may be cleaned up.
         None if matches!(mutation.op, Op::Cleanup(_)) => {}
-        None if !taking => return Err(refused(format!("run {} has not fenced this node", mutation.run))),
+        None if !takes_node => return Err(refused(format!("run {} has not fenced this node", mutation.run))),
         _ => {}
     }
     if let Some(state) = run_here(places, &mutation.run)?.and_then(|run| run.ended)

@@ -1,4 +1,6 @@
 //! Protects the replacement of data and binary: the start interlock keeps K3s down, and the boot unit completes it after a reboot.
+//!
+//! The interlock is a drop-in for the K3s unit. It asserts that the *marker file* in the data directory does not exist.
 
 use std::fs;
 use std::path::Path;
@@ -14,9 +16,10 @@ use crate::node::step::Step;
 /// Installs this binary as the one that Belay's units start.
 pub(crate) fn install_helper(places: &NodePaths) -> Result<(), Fault> {
     // A run that an earlier version began keeps its units.
-    let is_earlier = [places.boot_unit(), places.lease_unit()].iter().any(|unit| starts_delivered_helper(places, unit));
-    let earlier = if is_earlier { copy_helper(places, &places.delivered_helper()) } else { Ok(()) };
-    copy_helper(places, &places.helper).and(earlier)
+    let has_legacy_units =
+        [places.boot_unit(), places.lease_unit()].iter().any(|unit| starts_delivered_helper(places, unit));
+    let legacy_result = if has_legacy_units { copy_helper(places, &places.delivered_helper()) } else { Ok(()) };
+    copy_helper(places, &places.helper).and(legacy_result)
 }
 
 /// Whether an earlier version has written this unit.
@@ -29,11 +32,11 @@ fn copy_helper(places: &NodePaths, to: &Path) -> Result<(), Fault> {
         return Ok(());
     }
     let what = || format!("the helper could not be installed at {}", to.display());
-    let own = fs::read(&places.own_exe).attempt(what)?;
+    let executable = fs::read(&places.own_exe).attempt(what)?;
     if let Some(dir) = to.parent() {
         durable::create_dir(dir, 0o755).attempt(what)?;
     }
-    durable::replace(to, &own, 0o755).attempt(what)
+    durable::replace(to, &executable, 0o755).attempt(what)
 }
 
 pub(crate) fn has_same_content(a: &Path, b: &Path) -> bool {
@@ -45,9 +48,9 @@ pub(crate) fn has_same_content(a: &Path, b: &Path) -> bool {
 pub(crate) fn install_interlock(step: &Step<'_>) -> Result<(), Fault> {
     let places = step.places;
     let interlock = places.interlock(&step.target().unit);
-    let guard = places.boot_unit();
+    let boot_unit = places.boot_unit();
     let mut changed = false;
-    for (path, text) in [(&interlock, interlock_text(step)), (&guard, boot_unit_text(step))] {
+    for (path, text) in [(&interlock, interlock_text(step)), (&boot_unit, boot_unit_text(step))] {
         if is_text(path, &text) {
             continue;
         }
@@ -58,13 +61,13 @@ pub(crate) fn install_interlock(step: &Step<'_>) -> Result<(), Fault> {
         durable::replace(path, text.as_bytes(), 0o644).attempt(what)?;
         changed = true;
     }
-    let wanted = places.boot_unit_wanted();
-    if fs::read_link(&wanted).ok().as_deref() != Some(guard.as_path()) {
-        let what = || format!("{} could not be enabled", guard.display());
-        if let Some(dir) = wanted.parent() {
+    let enable_link = places.boot_unit_wanted();
+    if fs::read_link(&enable_link).ok().as_deref() != Some(boot_unit.as_path()) {
+        let what = || format!("{} could not be enabled", boot_unit.display());
+        if let Some(dir) = enable_link.parent() {
             durable::create_dir(dir, 0o755).attempt(what)?;
         }
-        durable::replace_link(&wanted, &guard).attempt(what)?;
+        durable::replace_link(&enable_link, &boot_unit).attempt(what)?;
         changed = true;
     }
     // Reload even if nothing was written: an earlier process may have died between the file and the reload.
@@ -98,9 +101,9 @@ pub(crate) fn interlock_text(step: &Step<'_>) -> String {
 pub(crate) fn boot_unit_text(step: &Step<'_>) -> String {
     let helper = step.places.helper.to_string_lossy();
     let binary = step.binary();
-    let own = [&step.places.state, binary.parent().unwrap_or(&binary)];
+    let belay_dirs = [&step.places.state, binary.parent().unwrap_or(&binary)];
     let paths =
-        format!("{} {}", own.map(|path: &Path| quoted(&path.to_string_lossy())).join(" "), mounts_of_data(step));
+        format!("{} {}", belay_dirs.map(|path: &Path| quoted(&path.to_string_lossy())).join(" "), mounts_of_data(step));
     format!(
         "{header} removed when it ends.\n\
          [Unit]\nDescription=Belay: finish an interrupted rollback\nRequiresMountsFor={paths}\nBefore={unit}\n\n\
@@ -113,7 +116,7 @@ pub(crate) fn boot_unit_text(step: &Step<'_>) -> String {
 
 /// The paths of K3s' data for `RequiresMountsFor`: an exchange needs the mounts of all of them.
 pub(crate) fn mounts_of_data(step: &Step<'_>) -> String {
-    let paths = [Some(step.data_dir()), step.apart()].into_iter().flatten();
+    let paths = [Some(step.data_dir()), step.relocated_dir()].into_iter().flatten();
     paths.map(|path| quoted(&path.to_string_lossy())).collect::<Vec<_>>().join(" ")
 }
 

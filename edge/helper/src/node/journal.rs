@@ -1,3 +1,5 @@
+//! Appends to the node's journal of a run. Each record also updates the run's state, the audit trail and the metrics.
+
 use std::path::Path;
 
 use belay_facts::Coordinator;

@@ -75,27 +75,27 @@ impl Lease {
 
 /// How long the coordinator of this run has been silent; `None` if there has been no heartbeat since the boot.
 pub(crate) fn silence(run: &NodeRun, lease: Option<&Lease>, now: &Now) -> Option<Span> {
-    let written = lease.filter(|lease| lease.run == run.id).map(|lease| &lease.heard);
-    let heard = || run.heard.iter().chain(written);
+    let latest_renewal = lease.filter(|lease| lease.run == run.id).map(|lease| &lease.heard);
+    let heartbeats = || run.heard.iter().chain(latest_renewal);
     if mutated(Mutant::GuardByCalendar) {
-        let last = heard().map(|sign| sign.wall).max().unwrap_or(0);
+        let last = heartbeats().map(|sign| sign.wall).max().unwrap_or(0);
         return Some(Span::millis(now.wall.saturating_sub(last)));
     }
-    let last = heard().filter(|sign| sign.boot == now.boot_id).map(|sign| sign.up).max()?;
+    let last = heartbeats().filter(|sign| sign.boot == now.boot_id).map(|sign| sign.up).max()?;
     Some(Span::millis(now.uptime.as_millis().saturating_sub(last)))
 }
 
 /// Renews the lease for one channel. Once the coordinator has taken over the node through it, every request is a heartbeat.
 #[derive(Debug, Default)]
 pub(crate) struct Renewal {
-    holds: Option<(String, u64)>,
+    bound_run: Option<(String, u64)>,
     last: Option<Span>,
 }
 
 impl Renewal {
     /// Binds the channel to a run after a mutation of that run was admitted.
     pub(crate) fn set_run(&mut self, run: &str, generation: u64) {
-        self.holds = Some((run.to_owned(), generation));
+        self.bound_run = Some((run.to_owned(), generation));
     }
 
     /// Unbinds the channel: its run has ended, or another run holds the node.
@@ -105,7 +105,7 @@ impl Renewal {
 
     /// Renews the lease after a request, at most once a second, and only while the run holds the node.
     pub(crate) fn renew_if_due(&mut self, places: &NodePaths) {
-        let Some((run, generation)) = &self.holds else { return };
+        let Some((run, generation)) = &self.bound_run else { return };
         let now = Now::read(places).uptime;
         let since = |last: Span| now.as_millis().checked_sub(last.as_millis()).map(Span::millis);
         let renewed_recently = self.last.and_then(since).is_some_and(|since| since < RENEW_INTERVAL);
@@ -116,7 +116,7 @@ impl Renewal {
         let renew = || Lease::renew(places, run, *generation).is_ok();
         // A run that has ended on this node no longer has a watchdog, and nothing would remove the record.
         let has_ended = || NodeRun::read(places, run).is_ok_and(|run| run.is_some_and(|run| run.ended.is_some()));
-        if admitted(places, run, *generation).is_ok() && !has_ended() && without_crash_points(renew) {
+        if holding_generation(places, run, *generation).is_ok() && !has_ended() && without_crash_points(renew) {
             self.last = Some(now);
         }
     }
@@ -131,13 +131,13 @@ pub(crate) fn renew(
     (run, generation): (&str, u64),
     by: Option<&Coordinator>,
 ) -> Result<(), Fault> {
-    let known = admitted(places, run, generation).inspect_err(|_| renewal.clear())?;
+    let known = holding_generation(places, run, generation).inspect_err(|_| renewal.clear())?;
     if let Some(holder) = Holder::read(places)?.filter(|holder| holder.run == run) {
         refuse_another(places, &holder, generation, by).inspect_err(|_| renewal.clear())?;
     }
     if generation > known {
         let _lock = node_lock(places, LOCK_WAIT)?;
-        admitted(places, run, generation)?;
+        holding_generation(places, run, generation)?;
         if let Some(holder) = Holder::read(places)? {
             refuse_another(places, &holder, generation, by)?;
             Holder { generation, channel: 0, by: by.cloned(), ..holder }.write(places)?;
@@ -153,7 +153,7 @@ pub(crate) fn renew(
 
 /// The generation that holds the node. Refuses another run and an older generation. This changes nothing and takes
 /// no lock: a coordinator that loses the node right now is refused at its next mutation.
-fn admitted(places: &NodePaths, run: &str, generation: u64) -> Result<u64, Fault> {
+fn holding_generation(places: &NodePaths, run: &str, generation: u64) -> Result<u64, Fault> {
     match Holder::read(places)?.filter(|holder| holder.run == run) {
         Some(holder) if generation < holder.generation => Err(fault(
             FaultKind::Fenced,

@@ -18,12 +18,12 @@ use crate::node::run::NodeRun;
 
 const FILE: &str = "belay.prom";
 /// The per-run file for values that only the coordinator knows.
-const TOLD: &str = "told.json";
+const REPORTED_FILE: &str = "told.json";
 
 /// The values that the coordinator reported, and how often systemd has restarted K3s.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
-struct Told {
+struct ReportedValues {
     api_gap: Option<Span>,
     worse: Option<u64>,
     k3s_restarts: Option<u32>,
@@ -32,39 +32,39 @@ struct Told {
 /// Writes the file for the last run. `wall` is the time of its last record, in milliseconds since 1970.
 pub(crate) fn write(places: &NodePaths, run: &NodeRun, wall: u64) {
     let Some(directory) = directory(&places.root) else { return };
-    let told = read_told(&places.run_dir(&run.id));
-    let _ = publish(&directory, FILE, &text(run, wall, &told));
+    let reported = read_reported(&places.run_dir(&run.id));
+    let _ = publish(&directory, FILE, &text(run, wall, &reported));
 }
 
 /// Stores the values that the coordinator reports for a run, and rewrites the metrics file.
-pub(crate) fn tell(places: &NodePaths, run: &str, api_gap: Option<Span>, worse: Option<u64>) {
+pub(crate) fn store_reported(places: &NodePaths, run: &str, api_gap: Option<Span>, worse: Option<u64>) {
     let Ok(Some(run)) = NodeRun::read(places, run) else { return };
     if directory(&places.root).is_none() {
         return;
     }
     let dir = places.run_dir(&run.id);
-    let earlier = read_told(&dir);
+    let earlier = read_reported(&dir);
     let unit = run.target.as_ref().and_then(|target| Unit::show(places, &target.unit).ok());
-    let told = Told {
+    let reported = ReportedValues {
         api_gap: api_gap.or(earlier.api_gap),
         worse: worse.or(earlier.worse),
         k3s_restarts: unit.map(|unit| unit.restarts).or(earlier.k3s_restarts),
     };
-    let _ = durable::replace(&dir.join(TOLD), &serde_json::to_vec(&told).unwrap_or_default(), 0o600);
+    let _ = durable::replace(&dir.join(REPORTED_FILE), &serde_json::to_vec(&reported).unwrap_or_default(), 0o600);
     let wall = run.last_wall;
     write(places, &run, wall);
 }
 
-fn read_told(dir: &Path) -> Told {
-    fs::read(dir.join(TOLD)).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
+fn read_reported(dir: &Path) -> ReportedValues {
+    fs::read(dir.join(REPORTED_FILE)).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
 }
 
-fn text(run: &NodeRun, wall: u64, told: &Told) -> String {
+fn text(run: &NodeRun, wall: u64, reported: &ReportedValues) -> String {
     let version = |of: fn(&belay_wire::NodeTarget) -> String| run.target.as_ref().map(of).unwrap_or_default();
     let state = match &run.ended {
         _ if run.stood_down => "needs-human",
         Some(state) => state.as_str(),
-        None if run.seen_at_turn.is_some() => "going-back",
+        None if run.is_rolling_back() => "going-back",
         None => "running",
     };
     let (from, to) =
@@ -78,14 +78,14 @@ fn text(run: &NodeRun, wall: u64, told: &Told) -> String {
     add("belay_run", "The last Belay run on this node, with its state.", &format!("{{{labels}}}"), "1".to_owned());
     let at = format!("{}.{:03}", wall / 1000, wall % 1000);
     add("belay_last_event_timestamp_seconds", "Time of the last event in that run.", "", at);
-    if let Some(gap) = told.api_gap {
+    if let Some(gap) = reported.api_gap {
         let seconds = format!("{}.{:03}", gap.as_seconds(), gap.as_millis() % 1000);
         add("belay_api_gap_seconds", "Kubernetes API downtime during that run.", "", seconds);
     }
-    if let Some(worse) = told.worse {
+    if let Some(worse) = reported.worse {
         add("belay_worse", "Number of regressions since before that run.", "", worse.to_string());
     }
-    if let Some(restarts) = told.k3s_restarts {
+    if let Some(restarts) = reported.k3s_restarts {
         add(
             "belay_k3s_restarts",
             "Number of automatic K3s restarts since it was last started.",
@@ -115,13 +115,13 @@ mod tests {
     #[test]
     fn the_file_has_the_state_of_the_last_run() {
         let run = NodeRun { id: "r1".into(), ended: Some("restored".into()), ..NodeRun::default() };
-        let told = Told { api_gap: Some(Span::millis(5230)), worse: Some(2), k3s_restarts: None };
-        let text = text(&run, 1_795_452_002_007, &told);
+        let reported = ReportedValues { api_gap: Some(Span::millis(5230)), worse: Some(2), k3s_restarts: None };
+        let text = text(&run, 1_795_452_002_007, &reported);
         assert!(text.contains("\nbelay_run{run=\"r1\",from=\"\",to=\"\",state=\"restored\"} 1\n"), "{text}");
         assert!(text.contains("\nbelay_last_event_timestamp_seconds 1795452002.007\n"), "{text}");
         assert!(text.contains("\nbelay_api_gap_seconds 5.230\n") && text.contains("\nbelay_worse 2\n"), "{text}");
         assert!(!text.contains("restarts"), "{text}");
         let human = NodeRun { stood_down: true, ..run };
-        assert!(super::text(&human, 0, &told).contains("state=\"needs-human\""));
+        assert!(super::text(&human, 0, &reported).contains("state=\"needs-human\""));
     }
 }

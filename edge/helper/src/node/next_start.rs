@@ -22,18 +22,18 @@ pub(crate) fn refusals(places: &NodePaths, found: &Installation) -> Vec<String> 
 /// already missing then: the checks have reported it, and the user may have accepted it.
 pub(crate) fn refuse_if_unable_to_start(step: &Step<'_>) -> Result<(), Fault> {
     let found = Installation::of_unit(step.places, &step.target().unit)?;
-    let around = Surroundings {
+    let surroundings = Surroundings {
         missing_inputs: Some(missing_inputs(step.places, &found)),
         node_password: node_password(step.places),
         ..Surroundings::default()
     };
     let mut config = found.config.facts();
     config.refused.extend(refusals(step.places, &found));
-    let mut lacks = around.lacks_for_start(found.role, &config);
-    lacks.retain(|lack| !step.target().lacked.contains(lack));
-    if lacks.is_empty() {
+    let mut problems = surroundings.lacks_for_start(found.role, &config);
+    problems.retain(|problem| !step.target().lacked.contains(problem));
+    if problems.is_empty() {
         return Ok(());
     }
-    let why = format!("K3s was not stopped, because it would fail to start again: {}", lacks.join("; "));
+    let why = format!("K3s was not stopped, because it would fail to start again: {}", problems.join("; "));
     Err(Fault { hint: Some("fix that on the node, then run the same command again".to_owned()), ..refused(why) })
 }

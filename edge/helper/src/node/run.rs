@@ -95,8 +95,9 @@ pub struct NodeRun {
     pub swapped_back: bool,
     pub put_back_plan: Option<ExchangePlan>,
     pub put_back: Option<PutBackSummary>,
+    /// The health checks have passed.
     pub vouched: bool,
-    /// The highest revision that the coordinator has seen, from `turn`.
+    /// Set by the decision to roll back (`turn`): the highest revision that the coordinator had seen.
     pub seen_at_turn: Option<u64>,
     /// The rollback mode, from the last `turn`.
     pub class: RollbackMode,
@@ -232,10 +233,9 @@ impl NodeRun {
         match op {
             Op::Fence(fence) => self.plan = Some(fence.plan),
             Op::Stage(Stage { artifact, have, .. }) => {
-                (self.tag, self.stages_earlier) = (
-                    Some(artifact.tag.clone()),
-                    have.as_ref().is_some_and(|path| path.contains("/backups/") || path.contains("/.k3s.belay-")),
-                )
+                self.tag = Some(artifact.tag.clone());
+                self.stages_earlier =
+                    have.as_ref().is_some_and(|path| path.contains("/backups/") || path.contains("/.k3s.belay-"));
             }
             Op::ArmGuard(ArmGuard { lease }) => {
                 self.lease = Some(*lease);
@@ -337,7 +337,7 @@ impl NodeRun {
     /// Whether a `binary-only` rollback failed, so that the run restores the rollback copy instead.
     #[must_use]
     pub fn fell_back_to_copy(&self) -> bool {
-        self.leaves_data() && self.seen_at_turn.is_some() && self.class == RollbackMode::Keep && self.kept.is_some()
+        self.leaves_data() && self.is_rolling_back() && self.class == RollbackMode::Keep && self.kept.is_some()
     }
 
     /// Whether only the old version has written to the live data. A `binary-only` rollback then does not need the rollback copy, and
@@ -345,6 +345,11 @@ impl NodeRun {
     #[must_use]
     pub fn stayed_old(&self) -> bool {
         self.leaves_data() && self.swapped_back && !self.exposed
+    }
+
+    /// Whether a rollback was decided. This stays true after it has finished.
+    pub(crate) const fn is_rolling_back(&self) -> bool {
+        self.seen_at_turn.is_some()
     }
 
     /// Whether K3s would start with the new version now.
@@ -364,7 +369,7 @@ impl NodeRun {
     pub fn restore_open(&self) -> bool {
         self.restore_plan.is_some()
             && self.restored.is_none()
-            && self.seen_at_turn.is_none()
+            && !self.is_rolling_back()
             && self.put_back_plan.is_none()
     }
 

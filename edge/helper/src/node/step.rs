@@ -181,12 +181,12 @@ impl Step<'_> {
     }
 
     /// The directory of the datastore, if it is outside `server` and is exchanged together with it.
-    pub(crate) fn apart(&self) -> Option<PathBuf> {
-        self.home().apart(self.places, self.target().datastore)
+    pub(crate) fn relocated_dir(&self) -> Option<PathBuf> {
+        self.home().relocated_dir(self.places, self.target().datastore)
     }
 
     /// The path of the rollback copy: next to `server`, in the same file system.
-    pub(crate) fn keep(&self) -> PathBuf {
+    pub(crate) fn rollback_copy_path(&self) -> PathBuf {
         self.server().with_file_name(format!("server.belay-{}", self.mutation.run))
     }
 
@@ -197,7 +197,7 @@ impl Step<'_> {
 
     /// The file with which `fence` reserves space for the rollback copy, in the file system of the datastore.
     pub(crate) fn reserve(&self) -> PathBuf {
-        self.apart().unwrap_or_else(|| self.data_dir()).join(format!(".belay-reserve-{}", self.mutation.run))
+        self.relocated_dir().unwrap_or_else(|| self.data_dir()).join(format!(".belay-reserve-{}", self.mutation.run))
     }
 
     /// Where an air-gap archive is stored while it is imported. In `agent/images`, K3s would import it again at every start.
@@ -221,10 +221,11 @@ impl Step<'_> {
     }
 
     /// The file that lists every object that a restore discards.
-    pub(crate) fn left_list(&self) -> PathBuf {
+    pub(crate) fn restore_lost_list(&self) -> PathBuf {
         self.run_dir().join("left.json")
     }
 
+    /// The marker file. The start interlock keeps K3s from starting while it exists.
     pub(crate) fn marker(&self) -> PathBuf {
         self.data_dir().join(belay_wire::MARKER)
     }
@@ -238,7 +239,7 @@ impl Step<'_> {
     }
 
     /// Whether the existing server could not be read. The run then moves its data aside, reads nothing from it, and never rolls back to it.
-    pub(crate) fn sets_aside(&self) -> bool {
+    pub(crate) fn is_aside_mode(&self) -> bool {
         self.target().way_back == RollbackMode::Aside
     }
 

@@ -55,42 +55,43 @@ fn describe(places: &NodePaths, run: &NodeRun) -> Result<Abandonment, Fault> {
 /// the binary belong together, and then starts K3s if it is down.
 pub(crate) fn abandon(places: &NodePaths, run: &str) -> Result<Abandonment, Fault> {
     let _lock = node_lock(places, LOCK_WAIT)?;
-    let open = open_runs(places).into_iter().find(|open| open.id == run);
-    let open = open.ok_or_else(|| refused(format!("no run {run} is open on this node")))?;
-    drop_loaded_rows(places, &open);
-    let half = unfinished_exchange(&open).or_else(|| unfinished_exchange_of_rows(places, &open));
+    let open_run = open_runs(places).into_iter().find(|open_run| open_run.id == run);
+    let open_run = open_run.ok_or_else(|| refused(format!("no run {run} is open on this node")))?;
+    drop_loaded_rows(places, &open_run);
+    let unfinished_reason = unfinished_exchange(&open_run).or_else(|| unfinished_exchange_of_rows(places, &open_run));
     // From here on, the node refuses a coordinator that still works on this run.
     if let Some(holder) = Holder::read(places)?.filter(|holder| holder.run == run) {
         Holder { generation: holder.generation + 1, channel: 0, by: None, ..holder }.write(places)?;
     }
     timer::disarm(places)?;
-    if let Some(target) = &open.target {
+    if let Some(target) = &open_run.target {
         let data_dir = Path::new(&target.data_dir);
         // Ignores errors: a reserve that stays only takes space, and `prune` removes it later.
         for reserve in [data_dir.join(format!(".belay-reserve-{run}")), start_reserve(target, run)] {
             let _ = durable::remove(&reserve);
         }
-        if half.is_none() {
+        if unfinished_reason.is_none() {
             let marker = data_dir.join(belay_wire::MARKER);
             durable::remove(&marker).attempt(|| format!("{} could not be removed", marker.display()))?;
         }
     }
     let _ = durable::remove(&places.run_dir(run).join("reserve"));
-    if half.is_none() {
+    if unfinished_reason.is_none() {
         for unit in units_with_interlock(places, run) {
             remove_units(places, &unit)?;
         }
     }
     record_end(places, run)?;
-    if let Some(target) = open.target.as_ref().filter(|_| half.is_none())
+    if unfinished_reason.is_none()
+        && let Some(target) = &open_run.target
         && Unit::show(places, &target.unit)?.is_down()
     {
         reset_failed(places, &target.unit);
-        queue_k3s_start(places, &open, &target.unit)?;
+        queue_k3s_start(places, &open_run, &target.unit)?;
     } else {
-        catch_up_dependents(places, &open);
+        catch_up_dependents(places, &open_run);
     }
-    describe(places, &open)
+    describe(places, &open_run)
 }
 
 /// Writes the end of the run into its journal. A damaged journal takes no records, so it is renamed instead.
@@ -123,20 +124,20 @@ fn remaining_files(places: &NodePaths, run: &NodeRun) -> Vec<Leftover> {
     if let Some(target) = &run.target {
         let server = Path::new(&target.data_dir).join("server");
         let server = fs::canonicalize(&server).unwrap_or(server);
-        let kept = if run.put_back.is_some() { LeftoverKind::Abandoned } else { LeftoverKind::Kept };
-        paths.push((server.with_file_name(format!("server.belay-{}", run.id)), kept));
+        let copy_kind = if run.put_back.is_some() { LeftoverKind::Abandoned } else { LeftoverKind::Kept };
+        paths.push((server.with_file_name(format!("server.belay-{}", run.id)), copy_kind));
         paths.push((server.with_file_name(format!("server.belay-{}.restore", run.id)), LeftoverKind::Kept));
         paths.push((server.with_file_name(format!("server.belay-{}.partial", run.id)), LeftoverKind::Partial));
         let home = Home::live(&server, target.database.as_deref());
-        if let Some(dir) = home.apart(places, target.datastore) {
-            paths.push((beside(&dir, &run.id, ""), kept));
+        if let Some(dir) = home.relocated_dir(places, target.datastore) {
+            paths.push((beside(&dir, &run.id, ""), copy_kind));
             paths.push((beside(&dir, &run.id, ".partial"), LeftoverKind::Partial));
         }
         let slot = Path::new(&target.binary).with_file_name(format!(".k3s.belay-{}", run.id));
         paths.push((slot, LeftoverKind::Slot));
     }
-    let there = paths.into_iter().filter(|(path, _)| inode(path).is_some());
-    there
+    let existing = paths.into_iter().filter(|(path, _)| inode(path).is_some());
+    existing
         .map(|(path, what)| Leftover {
             bytes: size_of(&path),
             path: path.to_string_lossy().into_owned(),

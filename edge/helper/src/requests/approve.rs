@@ -21,29 +21,29 @@ use crate::node::approval::{Accepted, approval_is_missing, has_run_here, not_app
 const WITHIN: Duration = Duration::from_secs(20);
 
 /// Returns the approver, or `None` if the run needs none on this node.
-pub(crate) fn approve(places: &NodePaths, asked: &Approve) -> Result<Option<String>, Fault> {
-    ensure_run_name(&asked.run)?;
+pub(crate) fn approve(places: &NodePaths, request: &Approve) -> Result<Option<String>, Fault> {
+    ensure_run_name(&request.run)?;
     if !places.needs_approval() {
         return Ok(None);
     }
     let found = Installation::find(places)?;
     let installed = found.as_ref().and_then(|found| found.unit.program()).map(PathBuf::from);
-    if asked.restores && has_run_here(places, asked.binary, installed) {
+    if request.restores && has_run_here(places, request.binary, installed) {
         return Ok(None);
     }
-    let signed = asked.signed.as_deref().ok_or_else(|| approval_is_missing(asked.binary, asked.restores))?;
+    let signed = request.signed.as_deref().ok_or_else(|| approval_is_missing(request.binary, request.restores))?;
     let signed =
         SignedApproval::read(signed).map_err(|why| not_approved(format!("the approval is not valid: {why}")))?;
     let approver = signer(places, &signed)?;
     let found =
         found.ok_or_else(|| refused("this node has no K3s, so it cannot verify that the approval applies to it"))?;
-    if let Some(other) = other_subject(places, &found, &signed.terms, asked.binary) {
+    if let Some(other) = other_subject(places, &found, &signed.terms, request.binary) {
         return Err(not_approved(format!("the approval of {approver} is for {other}")));
     }
-    let accepted = Accepted { id: signed.id(), approver, binary: asked.binary, until: signed.terms.until };
-    accepted.ensure_usable(places, &asked.run)?;
-    if asked.keep {
-        accepted.keep(places, &asked.run)?;
+    let accepted = Accepted { id: signed.id(), approver, binary: request.binary, until: signed.terms.until };
+    accepted.ensure_usable(places, &request.run)?;
+    if request.keep {
+        accepted.keep(places, &request.run)?;
     }
     Ok(Some(accepted.approver))
 }
@@ -72,19 +72,23 @@ fn signer(places: &NodePaths, signed: &SignedApproval) -> Result<String, Fault> 
         command
     };
     let needs_openssh = |fault| Fault { hint: Some("install OpenSSH 8.2 or later on the node".to_owned()), ..fault };
-    let named = run(&mut ssh_keygen("find-principals"), WITHIN).attempt(|| "the approval could not be verified");
-    let named = named.map_err(needs_openssh)?;
-    let Some(approver) = named.stdout.lines().next().filter(|_| named.status.success()) else {
-        let said =
-            named.stderr.lines().next().unwrap_or_default().replace(&approvers.path().display().to_string(), APPROVERS);
-        return Err(not_approved(format!("no key in {APPROVERS} has signed the approval (ssh-keygen: {said})")));
+    let principals = run(&mut ssh_keygen("find-principals"), WITHIN).attempt(|| "the approval could not be verified");
+    let principals = principals.map_err(needs_openssh)?;
+    let Some(approver) = principals.stdout.lines().next().filter(|_| principals.status.success()) else {
+        let error_line = principals
+            .stderr
+            .lines()
+            .next()
+            .unwrap_or_default()
+            .replace(&approvers.path().display().to_string(), APPROVERS);
+        return Err(not_approved(format!("no key in {APPROVERS} has signed the approval (ssh-keygen: {error_line})")));
     };
     let mut verify = ssh_keygen("verify");
     verify.args(["-n", APPROVAL_NAMESPACE, "-I", approver]);
     let verified = run_with_input(&mut verify, in_memory(&signed.text)?.into_file(), WITHIN);
     let verified = verified.attempt(|| "the approval could not be verified")?;
     if !verified.status.success() {
-        let said = verified
+        let error_line = verified
             .stderr
             .lines()
             .next()
@@ -92,7 +96,7 @@ fn signer(places: &NodePaths, signed: &SignedApproval) -> Result<String, Fault> 
             .replace(&approvers.path().display().to_string(), APPROVERS);
         let why = format!(
             "the approval was changed after {approver} signed it, or that key is not allowed to approve (ssh-keygen: \
-             {said})"
+             {error_line})"
         );
         return Err(not_approved(why));
     }

@@ -8,13 +8,13 @@ use belay_journal::audit::{AuditLine, IDENTIFIER};
 use belay_wire::{Fault, HookState, Reply, Request};
 
 use crate::backups::known_runs::ensure_run_name;
-use crate::files::command::run_well;
+use crate::files::command::run_checked;
 use crate::files::fault::Attempt as _;
 use crate::files::node_paths::NodePaths;
 use crate::node::journal::user_at_host;
 
 /// Sends a line for what a request has changed outside of a run's steps.
-pub(crate) fn tell_of_change(places: &NodePaths, request: &Request, reply: &Reply, by: Option<&Coordinator>) {
+pub(crate) fn audit_change(places: &NodePaths, request: &Request, reply: &Reply, by: Option<&Coordinator>) {
     let line = |run: &str, event| AuditLine::of_run(run).with("event", Some(event)).with("user", by.map(user_at_host));
     let lines = match (request, reply) {
         (Request::Abandon { run, look: false }, _) => vec![line(run, "abandon")],
@@ -42,6 +42,6 @@ pub(crate) fn lines_of_run(places: &NodePaths, run: &str) -> Result<Vec<String>,
         format!("BELAY_RUN={run}"),
         format!("_UID={}", rustix::process::geteuid().as_raw()),
     ]);
-    let output = run_well(&mut command, Duration::from_secs(20)).attempt(|| "the audit trail could not be read")?;
+    let output = run_checked(&mut command, Duration::from_secs(20)).attempt(|| "the audit trail could not be read")?;
     Ok(output.stdout.lines().map(str::to_owned).collect())
 }

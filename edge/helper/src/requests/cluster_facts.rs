@@ -7,7 +7,7 @@ use std::time::Duration;
 use belay_facts::Facts;
 use belay_wire::Fault;
 
-use crate::files::command::run_well;
+use crate::files::command::run_checked;
 use crate::files::fault::{Attempt as _, refused};
 use crate::files::memory_file::MemoryFile;
 use crate::files::node_paths::NodePaths;
@@ -24,6 +24,6 @@ pub(crate) fn cluster_facts(places: &NodePaths) -> Result<Facts, Fault> {
     };
     let what = || "the facts of the cluster could not be read";
     let file = MemoryFile::with(b"").attempt(what)?;
-    run_well(Command::new(belay).arg("facts-for-planner").arg(file.path()), WITHIN).attempt(what)?;
+    run_checked(Command::new(belay).arg("facts-for-planner").arg(file.path()), WITHIN).attempt(what)?;
     Facts::from_json(&std::fs::read_to_string(file.path()).attempt(what)?).attempt(what)
 }

@@ -18,7 +18,7 @@ use crate::facts::launch::variables;
 use crate::facts::registries::registries_file;
 use crate::facts::unit::Unit;
 use crate::facts::version::stated_version;
-use crate::files::command::run_well;
+use crate::files::command::run_checked;
 use crate::files::fault::{Attempt as _, refused};
 use crate::files::node_paths::NodePaths;
 
@@ -96,7 +96,7 @@ fn is_packaged(name: &str, unit: &Unit) -> Result<bool, Fault> {
     let binary = unit.program().unwrap_or("k3s");
     let mut command = Command::new(binary);
     let said =
-        run_well(command.arg("--version"), Duration::from_secs(30)).attempt(|| "K3s did not report its version")?;
+        run_checked(command.arg("--version"), Duration::from_secs(30)).attempt(|| "K3s did not report its version")?;
     Ok(stated_version(&said.stdout).is_some_and(|version| version.minor >= first))
 }
 

@@ -24,31 +24,31 @@ use crate::files::tree;
 pub(crate) fn difference(places: &NodePaths, what: CopyKind, run: &str, within: Duration) -> Result<Difference, Fault> {
     let (earlier, run) = find_restorable(places, what, run)?;
     let target = run.target.as_ref().ok_or_else(|| refused("that run did not change any node"))?;
-    let then = match what {
+    let earlier_datastore = match what {
         CopyKind::Kept => {
-            let apart = run.kept.as_ref().and_then(|kept| kept.apart.as_ref());
-            Datastore::of_home(&Home::copied(&earlier.path, apart), earlier.datastore)
+            let relocated = run.kept.as_ref().and_then(|kept| kept.apart.as_ref());
+            Datastore::of_home(&Home::copied(&earlier.path, relocated), earlier.datastore)
         }
         CopyKind::Backup => {
             Datastore::stored(&Path::new(&earlier.path).join(earlier.datastore.stored_name()), earlier.datastore)
         }
     };
-    let then = then.attempt(|| format!("the datastore in {} could not be read", earlier.path))?;
+    let earlier_datastore =
+        earlier_datastore.attempt(|| format!("the datastore in {} could not be read", earlier.path))?;
     let scratch = places.state.join("difference");
-    let now = read_live_datastore(places, target, &scratch, within).map_err(|fault| fault.message);
-    let compared = now
-        .as_ref()
-        .map_err(Clone::clone)
-        .and_then(|now| compare(&then, Since::copied(earlier.revision), now).map_err(|error| error.to_string()));
+    let live_datastore = read_live_datastore(places, target, &scratch, within).map_err(|fault| fault.message);
+    let compared = live_datastore.as_ref().map_err(Clone::clone).and_then(|live_datastore| {
+        compare(&earlier_datastore, Since::copied(earlier.revision), live_datastore).map_err(|error| error.to_string())
+    });
     let mut notes = Vec::new();
     let mut volumes_in = |datastore| {
         local_volumes(datastore).map_err(|why| notes.push(format!("the local volumes could not be read: {why}"))).ok()
     };
     let volumes = LocalVolumes {
-        earlier: volumes_in(&then).unwrap_or_default(),
-        present: now.as_ref().ok().and_then(volumes_in),
+        earlier: volumes_in(&earlier_datastore).unwrap_or_default(),
+        present: live_datastore.as_ref().ok().and_then(volumes_in),
     };
-    drop(now);
+    drop(live_datastore);
     tree::remove_tree(&scratch)?;
     let reverted_files = files_to_revert(places, target, &earlier).unwrap_or_else(|fault| {
         notes.push(fault.message);

@@ -46,24 +46,24 @@ struct Record {
     asked: u64,
     failed: u64,
     last_good: Duration,
-    is_away: bool,
+    is_down: bool,
     /// The total duration of the outages that have ended.
-    was_away: Duration,
+    past_downtime: Duration,
 }
 
 impl Record {
     fn add(&mut self, at: Duration, answered: bool) {
         self.asked += 1;
         if answered {
-            (self.was_away, self.last_good) = (self.away(at), at);
+            (self.past_downtime, self.last_good) = (self.away(at), at);
         } else {
             self.failed += 1;
         }
-        self.is_away = !answered;
+        self.is_down = !answered;
     }
 
     fn away(&self, now: Duration) -> Duration {
-        self.was_away + if self.is_away { now.saturating_sub(self.last_good) } else { Duration::ZERO }
+        self.past_downtime + if self.is_down { now.saturating_sub(self.last_good) } else { Duration::ZERO }
     }
 }
 

@@ -21,21 +21,21 @@ const ADDRESS_FLAGS: [&str; 3] = ["node-ip", "bind-address", "advertise-address"
 
 /// Reads the rollback copy or the backup of `run`.
 pub(crate) fn earlier(places: &NodePaths, what: CopyKind, run: &str) -> Result<Earlier, Fault> {
-    let (one, run) = find_restorable(places, what, run)?;
+    let (state, run) = find_restorable(places, what, run)?;
     let target = run.target.as_ref().ok_or_else(|| refused("that run did not change any node"))?;
-    let path = Path::new(&one.path);
+    let path = Path::new(&state.path);
     let (server, datastore, found) = match what {
         CopyKind::Kept => {
-            let home = Home::copied(&one.path, run.kept.as_ref().and_then(|kept| kept.apart.as_ref()));
-            (path.to_path_buf(), Datastore::of_home(&home, one.datastore), None)
+            let home = Home::copied(&state.path, run.kept.as_ref().and_then(|kept| kept.apart.as_ref()));
+            (path.to_path_buf(), Datastore::of_home(&home, state.datastore), None)
         }
         CopyKind::Backup => {
-            let stored = path.join(one.datastore.stored_name());
+            let stored = path.join(state.datastore.stored_name());
             let server = server_dir_in_backup(path, Path::new(&target.data_dir))?;
-            (server, Datastore::stored(&stored, one.datastore), installation_in_backup(places, path))
+            (server, Datastore::stored(&stored, state.datastore), installation_in_backup(places, path))
         }
     };
-    let reading = || format!("the datastore in {} could not be read", one.path);
+    let reading = || format!("the datastore in {} could not be read", state.path);
     let cluster = StoredCluster::read(&datastore.attempt(reading)?).attempt(reading)?;
     // The configuration on this machine counts, if there is one: a restore takes only missing files from the backup.
     let live = Installation::of_unit(places, &target.unit).ok().filter(|found| !found.unit.exec.is_empty());
@@ -47,23 +47,23 @@ pub(crate) fn earlier(places: &NodePaths, what: CopyKind, run: &str) -> Result<E
             needs.extend(named.filter(|value| is_own_address(value)).map(|value| (value.to_owned(), flag.to_owned())));
         }
     }
-    let members = match (what, one.datastore) {
-        (CopyKind::Backup, DatastoreKind::Etcd) => etcd::peer_addresses(&path.join(one.datastore.stored_name())),
+    let members = match (what, state.datastore) {
+        (CopyKind::Backup, DatastoreKind::Etcd) => etcd::peer_addresses(&path.join(state.datastore.stored_name())),
         _ => Vec::new(),
     };
     if let [(_, address)] = members.as_slice() {
         needs.push((address.clone(), "etcd".to_owned()));
     }
     let configured = found.as_ref().and_then(|found| found.config.last("node-name")).map(str::to_lowercase);
-    let own = cluster.node("").cloned().unwrap_or_default();
+    let stored_node = cluster.node("").cloned().unwrap_or_default();
     Ok(Earlier {
         nodes: cluster.nodes.iter().map(|node| node.name.clone()).collect(),
         machines: cluster.nodes.iter().map(machine).collect(),
         cluster: cluster.id,
         members,
         named: configured.is_some(),
-        name: configured.unwrap_or(own.name),
-        addresses: own.addresses,
+        name: configured.unwrap_or(stored_node.name),
+        addresses: stored_node.addresses,
         needs,
         credentials: credentials_in(&server, found.as_ref())?,
     })

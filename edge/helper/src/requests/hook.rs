@@ -16,7 +16,7 @@ use belay_wire::{Fault, HookCall, HookInput, HookState};
 use crate::backups::known_runs::ensure_run_name;
 use crate::facts::hooks::hooks;
 use crate::files::clock::Now;
-use crate::files::command::run_well;
+use crate::files::command::run_checked;
 use crate::files::fault::{Attempt as _, refused};
 use crate::files::node_paths::NodePaths;
 use crate::node::holder::Holder;
@@ -29,8 +29,8 @@ const LONGEST_LINE: usize = 400;
 
 pub(crate) fn call_hook(places: &NodePaths, HookCall { hook, input }: &HookCall) -> Result<HookState, Fault> {
     ensure_run_name(&input.run)?;
-    let word = word_of_call(hook, input);
-    let when = input.outcome.as_ref().map_or_else(|| word.to_owned(), |outcome| format!("{word}-{outcome}"));
+    let phase = word_of_call(hook, input);
+    let when = input.outcome.as_ref().map_or_else(|| phase.to_owned(), |outcome| format!("{phase}-{outcome}"));
     if hook.name.contains('/') || when.contains('/') {
         return Err(refused(format!("`{}` is not a valid hook name", hook.name)));
     }
@@ -45,23 +45,23 @@ pub(crate) fn call_hook(places: &NodePaths, HookCall { hook, input }: &HookCall)
     }
     let files = ["json", "log", "end"].map(|ending| file(&when, ending));
     let [input_file, output, end] = &files;
-    let (ended, boot) = (fs::read_to_string(end).unwrap_or_default(), Now::read(places).boot_id);
-    let is_spent = match word {
+    let (exit_status, boot) = (fs::read_to_string(end).unwrap_or_default(), Now::read(places).boot_id);
+    let has_already_started = match phase {
         // A node that was reverted to a snapshot finds such a call, and must not continue the upgrade.
         "before" => input_file.exists(),
         // If the call started in this boot, the unit may have had no disk space to write its exit status.
         _ => fs::read_to_string(file(&when, "boot")).is_ok_and(|begun| begun == boot),
     };
-    if is_spent || ended.ends_with('\n') {
-        return Ok(HookState::Ended { failure: failure_in(&ended, hook.deadline), last_line: last_line(output) });
+    if has_already_started || exit_status.ends_with('\n') {
+        return Ok(HookState::Ended { failure: failure_in(&exit_status, hook.deadline), last_line: last_line(output) });
     }
     ensure_as_planned(places, hook, input)?;
     let json = serde_json::to_vec(input).attempt(|| "its input could not be encoded as JSON")?;
-    let unwritten = || format!("{} could not be written", directory.display());
-    durable::create_dir(&directory, 0o700).attempt(unwritten)?;
-    durable::replace(input_file, &json, 0o600).attempt(unwritten)?;
+    let write_error = || format!("{} could not be written", directory.display());
+    durable::create_dir(&directory, 0o700).attempt(write_error)?;
+    durable::replace(input_file, &json, 0o600).attempt(write_error)?;
     start(places, hook, input, &files)?;
-    durable::replace(&file(&when, "boot"), boot.as_bytes(), 0o600).attempt(unwritten)?;
+    durable::replace(&file(&when, "boot"), boot.as_bytes(), 0o600).attempt(write_error)?;
     Ok(HookState::Started)
 }
 
@@ -88,7 +88,7 @@ fn ensure_as_planned(places: &NodePaths, hook: &HookFacts, input: &HookInput) ->
 
 fn is_running(places: &NodePaths) -> Result<bool, Fault> {
     let mut show = Command::new(&places.systemctl);
-    let state = run_well(show.args(["show", "--property=ActiveState", "--value", UNIT]), WITHIN);
+    let state = run_checked(show.args(["show", "--property=ActiveState", "--value", UNIT]), WITHIN);
     Ok(!matches!(
         state.attempt(|| format!("the state of {UNIT} could not be read"))?.stdout.trim(),
         "inactive" | "failed"
@@ -118,7 +118,7 @@ fn start(
     }
     command.args(["/bin/sh", "-c", r#"exec "$0" "$1" <"$2" >"$3" 2>&1"#]).arg(places.hook(&hook.name));
     command.arg(word_of_call(hook, input)).args([input_file, output]);
-    run_well(&mut command, WITHIN).map(drop).attempt(|| "its unit could not be started")
+    run_checked(&mut command, WITHIN).map(drop).attempt(|| "its unit could not be started")
 }
 
 /// Parses how the unit ended, as reported by systemd (systemd.exec(5), `$SERVICE_RESULT`).

@@ -20,7 +20,7 @@ use crate::backups::restorable;
 use crate::backups::stored_installation::installation_in_backup;
 use crate::facts::discovery::Installation;
 use crate::facts::version::stated_version;
-use crate::files::command::{k3s_with_clean_env, run_well};
+use crate::files::command::{k3s_with_clean_env, run_checked};
 use crate::files::digests::{digest_file, digests_below};
 use crate::files::fault::{Attempt as _, failed, refused};
 use crate::files::node_paths::NodePaths;
@@ -112,13 +112,16 @@ pub(crate) fn adopt(
 /// journals: the manifest holds the digest of every file, and a journal holds the digest of the manifest.
 fn ensure_as_journalled(places: &NodePaths, run: &str, manifest: Digest, journalled: &[Digest]) -> Result<(), Fault> {
     // With several servers, each has a different backup of the same run.
-    let own = NodeRun::read(places, run)
+    let local_run = NodeRun::read(places, run)
         .ok()
         .flatten()
         .filter(|run| run.target.as_ref().is_some_and(|it| !it.way_back.is_of_member()));
     let known: Vec<Digest> =
-        journalled.iter().copied().chain(own.and_then(|run| Some(run.backed_up?.manifest))).collect();
-    let Some(wanted) = known.first().filter(|_| !known.contains(&manifest)) else { return Ok(()) };
+        journalled.iter().copied().chain(local_run.and_then(|run| Some(run.backed_up?.manifest))).collect();
+    let Some(wanted) = known.first() else { return Ok(()) };
+    if known.contains(&manifest) {
+        return Ok(());
+    }
     let why = format!(
         "this is not the backup that run {run} made: its manifest has the digest {manifest}, but the journal records \
          {wanted}"
@@ -150,7 +153,7 @@ fn target_of_backup(places: &NodePaths, backup: &Path, proven: &BackupReceipt) -
     let stored = files.join(binary.strip_prefix("/").unwrap_or(&binary));
     let what = || format!("the version of the binary in {} could not be determined", backup.display());
     fs::set_permissions(&stored, fs::Permissions::from_mode(0o700)).attempt(what)?;
-    let output = run_well(k3s_with_clean_env(&stored).arg("--version"), Duration::from_secs(30)).attempt(what);
+    let output = run_checked(k3s_with_clean_env(&stored).arg("--version"), Duration::from_secs(30)).attempt(what);
     let output = output.map_err(|fault| other_architecture(&stored, &places.own_exe).unwrap_or(fault))?;
     let version = stated_version(&output.stdout).ok_or_else(|| failed(what()))?;
     let digest: Digest = digest_file(&stored).attempt(what)?.0;

@@ -31,7 +31,7 @@ use crate::facts::unit_edits::has_unread_edit;
 use crate::facts::version::stated_version;
 use crate::facts::{containerd_config, links, surroundings};
 use crate::files::clock::Now;
-use crate::files::command::run_well;
+use crate::files::command::run_checked;
 use crate::files::digests::digest_file;
 use crate::files::node_paths::NodePaths;
 use crate::node::next_start::refusals;
@@ -69,8 +69,8 @@ pub fn inspect(places: &NodePaths) -> Result<Inspection, Fault> {
     config.components.extend(settings_in_drop_ins(&data_dir));
     config.refused.extend(found.iter().flat_map(|found| refusals(places, found)));
     let name = found.as_ref().map_or_else(|| host_name(places), |found| found.node_name(places));
-    let apart = datastore.as_ref().and_then(|datastore| datastore.apart.as_ref());
-    let disks = disks(places, (&data_dir, apart.map(PathBuf::from)), binary.as_ref(), uid == 0, &mut notes);
+    let relocated_dir = datastore.as_ref().and_then(|datastore| datastore.apart.as_ref());
+    let disks = disks(places, (&data_dir, relocated_dir.map(PathBuf::from)), binary.as_ref(), uid == 0, &mut notes);
     let open_run = runs::open_runs(places).into_iter().next().map(|run| run.id);
     let node = NodeFacts {
         name,
@@ -112,7 +112,7 @@ pub fn inspect(places: &NodePaths) -> Result<Inspection, Fault> {
             .and_then(|found| encryption(&found.data_dir.join("server"))),
         around: Some(Surroundings {
             next_boot: found.as_ref().and_then(|found| next_boot(places, found, other_file(found))),
-            ..surroundings::look(places, &data_dir, found.as_ref())
+            ..surroundings::read_surroundings(places, &data_dir, found.as_ref())
         }),
     };
     let certificates = certificates(&data_dir, node.role, &mut notes);
@@ -220,7 +220,7 @@ fn binary_facts(unit: &Unit, unread: &mut Vec<Unread>) -> Option<BinaryFacts> {
     };
     // Executing the installed binary is safe: K3s runs from it already, and `--version` does not make it extract its
     // files.
-    let version = match run_well(Command::new(&resolved).arg("--version"), Duration::from_secs(30)) {
+    let version = match run_checked(Command::new(&resolved).arg("--version"), Duration::from_secs(30)) {
         Ok(output) => stated_version(&output.stdout),
         Err(error) => {
             note(format!("the version of {path} could not be determined: {error}"));
@@ -232,9 +232,9 @@ fn binary_facts(unit: &Unit, unread: &mut Vec<Unread>) -> Option<BinaryFacts> {
 
 fn disks(
     places: &NodePaths,
-    (data_dir, apart): (&Path, Option<PathBuf>),
+    (data_dir, relocated_dir): (&Path, Option<PathBuf>),
     binary: Option<&BinaryFacts>,
-    root: bool,
+    is_root: bool,
     notes: &mut Vec<String>,
 ) -> BTreeMap<String, DiskFacts> {
     let binary = binary.and_then(|binary| Path::new(&binary.resolved).parent().map(Path::to_path_buf));
@@ -242,11 +242,11 @@ fn disks(
         ("data", Some(data_dir.to_path_buf())),
         ("binary", binary),
         ("state", Some(places.state.clone())),
-        ("datastore", apart),
+        ("datastore", relocated_dir),
     ];
     let mut disks = BTreeMap::new();
     for (role, path) in roles.into_iter().filter_map(|(role, path)| Some((role, path?))) {
-        match disk_facts(&path, root) {
+        match disk_facts(&path, is_root) {
             Ok(mut facts) => {
                 facts.flush = mean_flush(places, &path);
                 disks.insert(role.to_owned(), facts);

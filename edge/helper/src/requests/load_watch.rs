@@ -13,44 +13,44 @@ use belay_wire::LoadLook;
 const PERIOD: Duration = Duration::from_secs(2);
 /// How many samples are kept if the coordinator does not fetch them. Beyond that, every second one is dropped. The whole period is still
 /// covered, because the kernel's counters only grow.
-const MAX_LOOKS: usize = 600;
+const MAX_SAMPLES: usize = 600;
 
-type Looks = Vec<(Instant, LoadTexts)>;
+type Samples = Vec<(Instant, LoadTexts)>;
 
 /// Watches the load from its creation until it is dropped.
 pub(crate) struct LoadWatch {
-    looks: Arc<Mutex<Looks>>,
+    samples: Arc<Mutex<Samples>>,
     /// The thread ends when this is dropped.
     _stop: Sender<()>,
 }
 
 impl LoadWatch {
     pub(crate) fn start(proc: &Path) -> Self {
-        let looks = Arc::new(Mutex::new(vec![(Instant::now(), read(proc))]));
+        let samples = Arc::new(Mutex::new(vec![(Instant::now(), read(proc))]));
         let (stop, stopped) = channel();
-        let (seen, proc) = (Arc::clone(&looks), PathBuf::from(proc));
+        let (shared_samples, proc) = (Arc::clone(&samples), PathBuf::from(proc));
         thread::spawn(move || {
             while stopped.recv_timeout(PERIOD) == Err(RecvTimeoutError::Timeout) {
-                let mut looks = seen.lock().unwrap_or_else(PoisonError::into_inner);
-                looks.push((Instant::now(), read(&proc)));
-                if looks.len() > MAX_LOOKS {
-                    halve(&mut looks);
+                let mut samples = shared_samples.lock().unwrap_or_else(PoisonError::into_inner);
+                samples.push((Instant::now(), read(&proc)));
+                if samples.len() > MAX_SAMPLES {
+                    halve(&mut samples);
                 }
             }
         });
-        Self { looks, _stop: stop }
+        Self { samples, _stop: stop }
     }
 
     /// The samples since the last call, oldest first.
     pub(crate) fn take(&self) -> Vec<LoadLook> {
-        let looks = std::mem::take(&mut *self.looks.lock().unwrap_or_else(PoisonError::into_inner));
-        looks.into_iter().map(|(at, texts)| LoadLook { ago: at.elapsed().into(), texts }).collect()
+        let samples = std::mem::take(&mut *self.samples.lock().unwrap_or_else(PoisonError::into_inner));
+        samples.into_iter().map(|(at, texts)| LoadLook { ago: at.elapsed().into(), texts }).collect()
     }
 }
 
-fn halve(looks: &mut Looks) {
+fn halve(samples: &mut Samples) {
     let mut odd = false;
-    looks.retain(|_| {
+    samples.retain(|_| {
         odd = !odd;
         odd
     });
@@ -94,8 +94,8 @@ mod tests {
     #[test]
     fn a_silent_coordinator_gets_fewer_looks_over_the_whole_time() {
         let begin = Instant::now();
-        let mut looks: Looks = (0..5).map(|n| (begin + PERIOD * n, LoadTexts::default())).collect();
-        halve(&mut looks);
-        assert_eq!(looks.iter().map(|(at, _)| at.duration_since(begin).as_secs()).collect::<Vec<_>>(), [0, 4, 8]);
+        let mut samples: Samples = (0..5).map(|n| (begin + PERIOD * n, LoadTexts::default())).collect();
+        halve(&mut samples);
+        assert_eq!(samples.iter().map(|(at, _)| at.duration_since(begin).as_secs()).collect::<Vec<_>>(), [0, 4, 8]);
     }
 }

@@ -43,7 +43,7 @@ pub fn observe(
         data_hash: process.as_ref().and_then(|process| process.data_hash.clone()),
         exe: process.map(|process| process.exe),
         containerd: containerd(places, data_dir),
-        etcd: etcd::observed(&data_dir.join("server")).ok(),
+        etcd: etcd::basic_facts(&data_dir.join("server")).ok(),
         boot_id: now.boot_id,
         uptime: now.uptime,
         wall: now.wall,
@@ -54,12 +54,12 @@ pub fn observe(
 /// without an agent, with another container runtime, or with a kubelet that needs none.
 pub(crate) fn containerd(places: &NodePaths, data_dir: &Path) -> Option<bool> {
     let socket = places.run.join("k3s/containerd/containerd.sock");
-    let there = socket.exists();
-    if there && accepts(socket) {
+    let has_socket = socket.exists();
+    if has_socket && accepts(socket) {
         return Some(true);
     }
-    let runs = || processes(places).is_ok_and(|all| k3s_processes(&all, data_dir, "").iter().any(is_containerd));
-    (there || runs()).then_some(false)
+    let is_running = || processes(places).is_ok_and(|all| k3s_processes(&all, data_dir, "").iter().any(is_containerd));
+    (has_socket || is_running()).then_some(false)
 }
 
 fn is_containerd((_, role): &(Process, K3sRole)) -> bool {

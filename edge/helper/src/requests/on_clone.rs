@@ -72,7 +72,7 @@ impl ChannelClone {
         if let Reply::Observation(seen) = &mut reply
             && seen.etcd.is_some()
         {
-            seen.etcd = in_network_of(&clone, || etcd::observed(&server).ok()).flatten();
+            seen.etcd = in_network_of(&clone, || etcd::basic_facts(&server).ok()).flatten();
         }
         Ok(reply)
     }

@@ -30,14 +30,14 @@ impl PortWatch {
         let record = Arc::new(Mutex::new(Record::default()));
         let halt = Arc::new(AtomicBool::new(false));
         let proc = proc.to_owned();
-        let (seen, halted) = (Arc::clone(&record), Arc::clone(&halt));
+        let (shared_record, halted) = (Arc::clone(&record), Arc::clone(&halt));
         let origin = Instant::now();
         thread::spawn(move || {
             while !halted.load(Ordering::SeqCst) {
                 let began = Instant::now();
                 // If the tables cannot be read, this check does not count.
                 if let Ok(open) = is_listened_on(&proc, port) {
-                    lock(&seen).add(began.duration_since(origin), open);
+                    lock(&shared_record).add(began.duration_since(origin), open);
                 }
                 thread::sleep(PERIOD.saturating_sub(began.elapsed()));
             }

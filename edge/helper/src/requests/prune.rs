@@ -1,5 +1,7 @@
 //! `prune`: lists what earlier runs left on this node, and removes it. It never removes anything of an open run, a backup
 //! that `choose_backups` keeps, or files that a container may need.
+//!
+//! A *leftover* is one such file or directory: a backup, a previous binary, a rollback copy, an extracted release or an unfinished copy.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -58,7 +60,7 @@ pub(crate) fn leftovers(places: &NodePaths, asked: Option<Retention>) -> Result<
         return Err(Fault { hint: Some(hint), ..refused(why) });
     }
     let mut found = Vec::new();
-    let mut seen: Vec<PathBuf> = Vec::new();
+    let mut listed_paths: Vec<PathBuf> = Vec::new();
     let backups = Restorable::backups_among(&restorables(places));
     let choice = choose_backups(&backups, retention);
     // A damaged journal, or one of a later version, may hide that its backup was verified.
@@ -67,46 +69,50 @@ pub(crate) fn leftovers(places: &NodePaths, asked: Option<Retention>) -> Result<
             && !places.backup_dir(&run.id).join(RECEIPT).exists()
             && (retention == Retention::Least || run.proven.is_none())
     };
-    let may_go = |run: &NodeRun| choice.spare.iter().any(|it| it.run == run.id) || is_unproven(run);
+    let is_removable = |run: &NodeRun| choice.spare.iter().any(|it| it.run == run.id) || is_unproven(run);
     for run in &runs {
         let mut add = |path: PathBuf, what| {
             // The next commit removes these, and until then a rollback needs them.
-            let stays = retention != Retention::Least
+            let is_needed = retention != Retention::Least
                 && matches!(what, LeftoverKind::Slot | LeftoverKind::Kept | LeftoverKind::Abandoned);
-            if !stays && inode(&path).is_some() && !seen.contains(&path) {
-                seen.push(path.clone());
+            if !is_needed && inode(&path).is_some() && !listed_paths.contains(&path) {
+                listed_paths.push(path.clone());
                 let bytes = if what == LeftoverKind::Backup { share_of(&path) } else { size_of(&path) };
                 let path = path.to_string_lossy().into_owned();
                 found.push(Leftover { path, what, run: run.id.clone(), bytes });
             }
         };
         let backup = places.backup_dir(&run.id);
-        if mutated(Mutant::DeleteLastBackup) || may_go(run) {
+        if mutated(Mutant::DeleteLastBackup) || is_removable(run) {
             add(backup.clone(), LeftoverKind::Backup);
         }
         add(backup.with_file_name(format!("{}.partial", run.id)), LeftoverKind::Partial);
-        let Some(target) = run.target.as_ref().filter(|_| run.records > 0) else { continue };
+        let Some(target) = &run.target else { continue };
+        let is_imported = run.records == 0;
+        if is_imported {
+            continue;
+        }
         let (binary, data_dir) = (Path::new(&target.binary), Path::new(&target.data_dir));
         add(binary.with_file_name(format!(".k3s.belay-{}", run.id)), LeftoverKind::Slot);
         let server = data_dir.join("server");
         let server = fs::canonicalize(&server).unwrap_or(server);
-        let keep = server.with_file_name(format!("server.belay-{}", run.id));
+        let copy_path = server.with_file_name(format!("server.belay-{}", run.id));
         // After a `put-back`, the copy is live, and the directory next to it holds the data of the abandoned version. The live directory is
         // never a leftover.
-        if inode(&keep) != inode(&server) && !run.has_only_copy_of_history() {
+        if inode(&copy_path) != inode(&server) && !run.has_only_copy_of_history() {
             let abandoned = run.put_back.is_some();
-            add(keep.clone(), if abandoned { LeftoverKind::Abandoned } else { LeftoverKind::Kept });
+            add(copy_path.clone(), if abandoned { LeftoverKind::Abandoned } else { LeftoverKind::Kept });
         }
         let rebuilt = server.with_file_name(format!("server.belay-{}.restore", run.id));
         if inode(&rebuilt) != inode(&server) {
             add(rebuilt.clone(), LeftoverKind::Partial);
         }
         add(partial_path(&rebuilt), LeftoverKind::Partial);
-        add(partial_path(&keep), LeftoverKind::Partial);
+        add(partial_path(&copy_path), LeftoverKind::Partial);
         // The copies of a datastore that is not in `server`.
-        if let Some(dir) = Home::live(&server, target.database.as_deref()).apart(places, target.datastore) {
-            let kept = if run.put_back.is_some() { LeftoverKind::Abandoned } else { LeftoverKind::Kept };
-            add(beside(&dir, &run.id, ""), kept);
+        if let Some(dir) = Home::live(&server, target.database.as_deref()).relocated_dir(places, target.datastore) {
+            let copy_kind = if run.put_back.is_some() { LeftoverKind::Abandoned } else { LeftoverKind::Kept };
+            add(beside(&dir, &run.id, ""), copy_kind);
             add(beside(&dir, &run.id, ".partial"), LeftoverKind::Partial);
             add(beside(&dir, &run.id, ".restore"), LeftoverKind::Partial);
             add(dir.join(format!(".belay-reserve-{}", run.id)), LeftoverKind::Partial);
@@ -125,7 +131,7 @@ pub(crate) fn leftovers(places: &NodePaths, asked: Option<Retention>) -> Result<
     // An import that has failed leaves no journal.
     for path in fs::read_dir(places.state.join("backups")).into_iter().flatten().flatten().map(|entry| entry.path()) {
         let run = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".partial"));
-        if let Some(run) = run.filter(|_| !seen.contains(&path)) {
+        if let Some(run) = run.filter(|_| !listed_paths.contains(&path)) {
             let (run, bytes) = (run.to_owned(), size_of(&path));
             found.push(Leftover { path: path.to_string_lossy().into_owned(), what: LeftoverKind::Partial, run, bytes });
         }

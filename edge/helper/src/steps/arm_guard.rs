@@ -15,11 +15,11 @@ use crate::node::timer;
 impl Effect for ArmGuard {
     fn probe(&self, step: &mut Step<'_>) -> Result<Found<ArmProof>, Fault> {
         let lease = self.lease;
-        let remembered = step.run().lease == Some(lease) && !step.run().stood_down;
+        let is_journaled = step.run().lease == Some(lease) && !step.run().stood_down;
         // The step's result is the only evidence that the watchdog was tested.
-        let is_tried = step.run().arm_proof.is_some();
-        Ok(match (remembered, timer::is_armed(step)?) {
-            (true, true) if is_tried => Found::Done(proof(step, lease)),
+        let was_tested = step.run().arm_proof.is_some();
+        Ok(match (is_journaled, timer::is_armed(step)?) {
+            (true, true) if was_tested => Found::Done(proof(step, lease)),
             (false, false) => Found::NotDone,
             _ => Found::Partial("the rollback watchdog is only partly armed".into()),
         })

@@ -8,7 +8,7 @@ use belay_wire::{CLONE_UNIT, Fault};
 
 use crate::clone::kill;
 use crate::datastore::Datastore;
-use crate::facts::log::last_words;
+use crate::facts::log::last_log_error;
 use crate::facts::unit::{Unit, queue};
 use crate::files::fault::{failed, refused};
 use crate::node::effect::{Effect, Found};
@@ -28,16 +28,16 @@ impl Effect for Crash {
     }
 
     fn act(&self, step: &mut Step<'_>) -> Result<CrashProof, Fault> {
-        let (kept, begun) = (kept_revision(step)?, Instant::now());
+        let (copy_revision, begun) = (kept_revision(step)?, Instant::now());
         queue(step.places, "start", CLONE_UNIT)?;
         // A read may fail while K3s writes. The next one tries again.
         let revision = |step: &Step<'_>| Datastore::of_home(&step.home(), step.target().datastore)?.revision();
-        while !revision(step).is_ok_and(|revision| revision > kept) {
+        while !revision(step).is_ok_and(|revision| revision > copy_revision) {
             let unit = Unit::show(step.places, CLONE_UNIT)?;
             if unit.is_down() && unit.job == 0 || step.is_late() || step.channel.orphaned() {
-                let said = last_words(step.places, CLONE_UNIT, &step.data_dir());
+                let log_line = last_log_error(step.places, CLONE_UNIT, &step.data_dir());
                 return Err(failed(format!(
-                    "K3s wrote nothing to the datastore after its second start; from its log: {said}"
+                    "K3s wrote nothing to the datastore after its second start; from its log: {log_line}"
                 )));
             }
             step.channel.progress("waiting for K3s to write to the datastore", 0, 0);

@@ -6,7 +6,7 @@ use belay_wire::Fault;
 
 use crate::datastore::Datastore;
 use crate::datastore::external::Exchange;
-use crate::datastore::lost::{Lost, Since, compare, keep_values};
+use crate::datastore::lost::{Lost, Since, compare, save_lost_values};
 use crate::exchange::plan::MARGIN;
 use crate::exchange::rows::{exchange_of, scratch_of_rows, stored_rows};
 use crate::files::fault::{Attempt as _, refused};
@@ -37,16 +37,22 @@ impl Effect for ExchangeRows {
         let (Some(loaded), Some(rebuilt), Some(together)) = (&run.loaded, &run.rebuilt, &run.together) else {
             return Err(refused("no rows were loaded for this run"));
         };
-        let (loaded, wanted) = ((loaded.rows, rebuilt.revision), (together.revision, MARGIN));
+        let row_count = loaded.rows;
+        let backup_revision = rebuilt.revision;
+        let min_revision = together.revision;
         let exchange = exchange_of(step)?;
         step.channel.progress("replacing the rows", 0, 0);
-        let revision = exchange.exchange(loaded, wanted, step.mutation.deadline.duration())?;
+        let revision = exchange.exchange(
+            (row_count, backup_revision),
+            (min_revision, MARGIN),
+            step.mutation.deadline.duration(),
+        )?;
         step.channel.progress("comparing the two tables", 0, 0);
-        // The restore must not fail because of a list.
-        let left = what_is_left(step, &exchange, loaded.1).unwrap_or_default();
+        // The restore must not fail only because the discarded objects cannot be listed.
+        let discarded = discarded_objects(step, &exchange, backup_revision).unwrap_or_default();
         let _ = durable::remove(&scratch_of_rows(step));
-        let _ = serde_json::to_vec(&left).map(|json| durable::replace(&step.left_list(), &json, 0o600));
-        keep_values(step.places, &step.mutation.run, &left);
+        let _ = serde_json::to_vec(&discarded).map(|json| durable::replace(&step.restore_lost_list(), &json, 0o600));
+        save_lost_values(step.places, &step.mutation.run, &discarded);
         Ok(RowsProof { before: exchange.before, revision })
     }
 
@@ -56,7 +62,7 @@ impl Effect for ExchangeRows {
 }
 
 /// The objects that were written after the backup, which has this revision.
-fn what_is_left(step: &Step<'_>, exchange: &Exchange, revision: u64) -> Result<Lost, Fault> {
+fn discarded_objects(step: &Step<'_>, exchange: &Exchange, revision: u64) -> Result<Lost, Fault> {
     let (scratch, kind, what) = (scratch_of_rows(step), step.target().datastore, || "the rows could not be compared");
     durable::remove(&scratch).attempt(what)?;
     exchange.save_before(&scratch, step.mutation.deadline.duration().saturating_sub(step.begun.elapsed()) / 2)?;

@@ -1,5 +1,7 @@
 //! `fence`: takes the node for one run. If another run holds the node, `admit` in `node/holder.rs` refuses the request
 //! before it reaches this step.
+//!
+//! The step records the run in the fence file, installs the helper and its systemd units, and reserves disk space for a rollback.
 
 use std::fs;
 use std::path::Path;
@@ -30,19 +32,19 @@ const SECOND_RESERVE: u64 = 4 * 1024 * 1024;
 
 impl Effect for Fence {
     fn probe(&self, step: &mut Step<'_>) -> Result<Found<FenceProof>, Fault> {
-        let reserve = self.reserve;
-        let held = Holder::read(step.places)?
+        let reserve_bytes = self.reserve;
+        let holds_node = Holder::read(step.places)?
             .is_some_and(|holder| holder.run == step.mutation.run && holder.generation == step.mutation.generation);
         let interlock = step.places.interlock(&step.target().unit);
         let has_units = is_text(&interlock, &interlock_text(step))
             && is_text(&step.places.boot_unit(), &boot_unit_text(step))
             && step.places.boot_unit_wanted().is_symlink();
-        let there = (has_units || does_without_units(step))
+        let is_installed = (has_units || needs_no_units(step))
             && has_same_content(&step.places.own_exe, &step.places.helper)
-            && (!needs_reserve(step) || reserve == 0 || step.reserve().exists());
-        match (&step.run().fenced, held && there) {
+            && (!needs_reserve(step) || reserve_bytes == 0 || step.reserve().exists());
+        match (&step.run().fenced, holds_node && is_installed) {
             (Some(proof), true) if proof.generation == step.mutation.generation => Ok(Found::Done(proof.clone())),
-            (None, false) if !held => Ok(Found::NotDone),
+            (None, false) if !holds_node => Ok(Found::NotDone),
             _ => Ok(Found::Partial("the fence is not complete".into())),
         }
     }
@@ -50,7 +52,7 @@ impl Effect for Fence {
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
         let target = step.target();
         let found = Installation::of_unit(step.places, &target.unit)?;
-        if step.sets_aside() {
+        if step.is_aside_mode() {
             // In mode `aside`, K3s may have been removed from this machine, or not be installed yet.
             refuse_mounts(step.places, &step.home(), target.datastore)?;
             return Ok(Before::default());
@@ -83,18 +85,18 @@ impl Effect for Fence {
         let (places, generation, channel) = (step.places, step.mutation.generation, step.mutation.channel);
         let by = step.channel.by().cloned();
         Holder { run: step.mutation.run.clone(), generation, channel, plan: Some(plan), by }.write(places)?;
-        if step.sets_aside() {
+        if step.is_aside_mode() {
             let dir = step.data_dir();
             durable::create_dir(&dir, 0o755).attempt(|| format!("{} could not be created", dir.display()))?;
         }
         install_helper(places)?;
-        if !does_without_units(step) {
+        if !needs_no_units(step) {
             install_interlock(step)?;
         }
         // A pre-copy has taken its part of the space already.
         let missing = reserve.saturating_sub(UnfinishedCopy::of(step).size()).max(reserve.min(1));
         let reserved = if needs_reserve(step) { reserve_space(&step.reserve(), missing)? } else { 0 };
-        if step.run().seen_at_turn.is_none() {
+        if !step.run().is_rolling_back() {
             reserve_space(&step.second_reserve(), SECOND_RESERVE)?;
             reserve_space(&start_reserve(step.target(), &step.mutation.run), needed_at_start(step))?;
         }
@@ -113,7 +115,7 @@ impl Effect for Fence {
 
 /// A backup replaces nothing, and neither does the reboot of a single server. Installing units would require a reload of systemd, which can
 /// detach GPUs and other devices from running containers.
-fn does_without_units(step: &Step<'_>) -> bool {
+fn needs_no_units(step: &Step<'_>) -> bool {
     step.target().way_back == RollbackMode::Untouched
 }
 
@@ -135,7 +137,7 @@ fn needed_at_start(step: &Step<'_>) -> u64 {
 /// Whether space must be reserved for the rollback copy. Once the copy exists, it uses that space, and a later generation reserves none.
 fn needs_reserve(step: &Step<'_>) -> bool {
     let has_copy = !needs_others(step.target()) && step.target().datastore.is_embedded();
-    has_copy && step.run().kept.is_none() && !step.run().swap_intended && !step.keep().exists()
+    has_copy && step.run().kept.is_none() && !step.run().swap_intended && !step.rollback_copy_path().exists()
 }
 
 fn reserve_space(path: &Path, bytes: u64) -> Result<u64, Fault> {

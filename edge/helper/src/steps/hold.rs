@@ -4,7 +4,7 @@ use belay_steps::{Hold, HoldProof};
 use belay_wire::Fault;
 
 use crate::exchange::down::Down;
-use crate::exchange::marker::raise_marker;
+use crate::exchange::marker::create_marker;
 use crate::exchange::rows::exchange_of;
 use crate::files::fault::stale;
 use crate::node::effect::{Effect, Found};
@@ -27,7 +27,7 @@ impl Effect for Hold {
 
     fn act(&self, step: &mut Step<'_>) -> Result<HoldProof, Fault> {
         // Create the marker file first: otherwise K3s could start between the check and the marker.
-        raise_marker(step, &step.server(), &step.rebuilt())?;
+        create_marker(step, &step.server(), &step.rebuilt())?;
         Down::require(step).map_err(|fault| stale(fault.message))?;
         if step.run().loaded.is_some() {
             step.channel.progress("checking whether kine is still connected to the database", 0, 0);

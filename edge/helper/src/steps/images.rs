@@ -58,7 +58,9 @@ impl Effect for Images {
         let mut stored = runtime::list(step)?;
         let mut added = missing(&self.wanted, &stored);
         if self.may_lack_room && ensure_room(self, step, &stored).is_err() {
-            self.archive.iter().for_each(|_| step.channel.finish_bytes());
+            if self.archive.is_some() {
+                step.channel.finish_bytes();
+            }
             let says = format!("{} not pre-pulled: the kubelet would delete them from its full disk", added.len());
             return Ok(ImagesProof { added: Vec::new(), left: added, says });
         }
@@ -69,7 +71,9 @@ impl Effect for Images {
             removed?;
         }
         let to_pull = missing(&self.wanted, &stored);
-        let (mut left, mut why) = (Vec::new(), None);
+        // The images that could not be pulled and that the step can do without.
+        let mut left = Vec::new();
+        let mut why = None;
         for (index, image) in to_pull.iter().enumerate() {
             if let Err(answer) = pull(step, image, &format!("pulling {image} ({} of {})", index + 1, to_pull.len())) {
                 if step.channel.orphaned() || !(self.optional.contains(image) || needs_login(&answer)) {
@@ -173,15 +177,15 @@ fn import(step: &mut Step<'_>, archive: &ImageArchive, wanted: &[String]) -> Res
         .map_err(|why| failed(format!("containerd did not import {}: {why}", archive.name)))?;
     let deadline = Instant::now() + LISTED_WITHIN;
     loop {
-        let stored = runtime::list(step)?;
-        let lacking = missing(wanted, &stored);
+        let present_images = runtime::list(step)?;
+        let missing_images = missing(wanted, &present_images);
         // What the archive lacks is pulled next.
-        if lacking.is_empty() || Instant::now() >= deadline {
-            return Ok(stored);
+        if missing_images.is_empty() || Instant::now() >= deadline {
+            return Ok(present_images);
         }
-        for image in lacking.iter().filter_map(|image| ImageName::parse(image)) {
+        for image in missing_images.iter().filter_map(|image| ImageName::parse(image)) {
             let is_original = |it: &&Stored| image.is_version_of(&it.name) && image.tag() == it.name.tag();
-            if let Some(original) = stored.iter().find(is_original) {
+            if let Some(original) = present_images.iter().find(is_original) {
                 runtime::tag(step, &original.name, &image)?;
             }
         }

@@ -43,10 +43,10 @@ impl Effect for MakeClone {
             .ok_or_else(|| refused("this step must be addressed to a clone, not to the node"))?;
         let target = NodeTarget { unit: self.unit.clone(), ..step.target().clone() };
         let mutation = Mutation { target, run: SOURCE.to_owned(), ..step.mutation.clone() };
-        let mut outside = step.on_other_node(machine, &mutation);
-        let (original, receipt) = proven_source(self, &mut outside)?;
+        let mut host_step = step.on_other_node(machine, &mutation);
+        let (original, receipt) = proven_source(self, &mut host_step)?;
         let _priority = LowPriority::enter(machine);
-        let took = make_and_start(&mut outside, &original, &receipt, self.lifetime)?.took;
+        let took = make_and_start(&mut host_step, &original, &receipt, self.lifetime)?.took;
         if original.is_live {
             remove_tree(Path::new(&receipt.path))?;
         }
@@ -59,7 +59,7 @@ impl Effect for MakeClone {
 }
 
 /// The backup to make the clone of: the copy that the coordinator has sent, or a new one.
-fn proven_source(asked: &MakeClone, step: &mut Step<'_>) -> Result<(Original, BackupReceipt), Fault> {
+fn proven_source(request: &MakeClone, step: &mut Step<'_>) -> Result<(Original, BackupReceipt), Fault> {
     let lock = node_lock(step.places, LOCK_WAIT)?;
     if let Some(open) = open_runs(step.places).first() {
         return Err(refused(format!("run {} has not ended on this machine ({})", open.id, open.last)));
@@ -67,8 +67,8 @@ fn proven_source(asked: &MakeClone, step: &mut Step<'_>) -> Result<(Original, Ba
     install_helper(step.places)?;
     // The rest only reads the live K3s, and an upgrade or a restore must not wait for it.
     drop(lock);
-    let (source, versions) = (step.places.of_clone_source(), 1 + u64::from(asked.upgrades));
-    if let Some(run) = &asked.copy {
+    let (source, versions) = (step.places.of_clone_source(), 1 + u64::from(request.upgrades));
+    if let Some(run) = &request.copy {
         let receipt = find_restorable(&source, CopyKind::Backup, run)?.1.proven;
         let receipt = receipt.ok_or_else(|| refused("the copy of the backup is not verified"))?;
         let backup = Path::new(&receipt.path);
@@ -78,7 +78,7 @@ fn proven_source(asked: &MakeClone, step: &mut Step<'_>) -> Result<(Original, Ba
     }
     let original = Original::live(step)?;
     let datastore = match step.target().datastore {
-        kind if kind.is_sql_server() => external::look(step.places, &original.found, kind).1.size,
+        kind if kind.is_sql_server() => external::inspect(step.places, &original.found, kind).1.size,
         kind => size_of(&step.home().at(hot_file(kind))),
     };
     ensure_room(step, &original, &Needs { binary: size_of(&step.binary()), datastore, versions, copies: COPIES })?;

@@ -66,16 +66,16 @@ fn make_room(step: &Step<'_>, copy: &UnfinishedCopy) -> Result<(), Fault> {
 
 /// Copies everything, and then what K3s has changed meanwhile.
 fn catch_up(step: &mut Step<'_>, copy: &UnfinishedCopy) -> Result<(), Fault> {
-    let mut begun = Instant::now();
+    let mut pass_start = Instant::now();
     let mut written = copy.update(step, Mode::Live, "copying the datastore while K3s runs")?.written;
-    let mut before = None;
+    let mut previous_duration = None;
     for _ in 0..MAX_REPEATS {
-        let took = begun.elapsed();
+        let took = pass_start.elapsed();
         let has_time = step.begun.elapsed() + 2 * took < step.mutation.deadline.duration();
-        if !is_worth_repeating(before, took, written) || !has_time || step.channel.orphaned() {
+        if !is_worth_repeating(previous_duration, took, written) || !has_time || step.channel.orphaned() {
             break;
         }
-        (before, begun) = (Some(took), Instant::now());
+        (previous_duration, pass_start) = (Some(took), Instant::now());
         written = without_crash_points(|| copy.update(step, Mode::Live, "copying what has changed meanwhile"))?.written;
     }
     Ok(())
@@ -83,8 +83,8 @@ fn catch_up(step: &mut Step<'_>, copy: &UnfinishedCopy) -> Result<(), Fault> {
 
 /// Another pass leaves `keep` less to write only if it is quicker than this one. Passes stop getting quicker when each
 /// reads everything from the disk, and more of them would only slow K3s down.
-fn is_worth_repeating(before: Option<Duration>, took: Duration, written: u64) -> bool {
-    took >= SHORT_PASS && written >= SMALL_PASS && before.is_none_or(|before| 2 * took <= before)
+fn is_worth_repeating(previous_duration: Option<Duration>, took: Duration, written: u64) -> bool {
+    took >= SHORT_PASS && written >= SMALL_PASS && previous_duration.is_none_or(|previous| 2 * took <= previous)
 }
 
 #[cfg(test)]

@@ -39,11 +39,11 @@ impl Effect for PutBack {
             }
             return probe_without_exchange(step);
         };
-        let live = is_or_was_live(step, &plan, step.run().put_back.is_some());
-        let done = live && step.binary_digest()? == plan.binary && !step.marker().exists();
+        let is_copy_live = is_or_was_live(step, &plan, step.run().put_back.is_some());
+        let is_exchanged = is_copy_live && step.binary_digest()? == plan.binary && !step.marker().exists();
         // K3s may move these links when it starts. So they count only until this step is recorded as done.
-        let links = data_links(&step.program_dir()) == plan.links || step.run().put_back.is_some();
-        if done && links {
+        let are_links_set = data_links(&step.program_dir()) == plan.links || step.run().put_back.is_some();
+        if is_exchanged && are_links_set {
             Ok(Found::Done(put_back_proof(step, &plan)))
         } else {
             Ok(Found::Partial("restoring the rollback copy was started but not finished".into()))
@@ -52,21 +52,23 @@ impl Effect for PutBack {
 
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
         Down::require(step).map_err(|fault| stale(fault.message))?;
-        let open = step.run().put_back_plan.clone();
+        let journaled_plan = step.run().put_back_plan.clone();
         if only_marker_is_left(step)? {
             return Ok(Before::default());
         }
         // An exchange that has started must be completed, even if the copy is missing revisions.
-        if !open.as_ref().map_or(Ok(false), |plan| is_begun(step, plan))?
-            && let Err(fault) = refuse_short_copy(step.run())
-        {
+        let has_begun = match &journaled_plan {
+            Some(plan) => is_begun(step, plan)?,
+            None => false,
+        };
+        if !has_begun && let Err(fault) = refuse_short_copy(step.run()) {
             // The marker of a half-done restore must keep K3s down.
             if step.run().restore_plan.is_none() || step.run().restored.is_some() {
                 drop_marker(step)?;
             }
             return Err(fault);
         }
-        let plan = match open {
+        let plan = match journaled_plan {
             // The decision still holds if the marker is there or the exchange is done: K3s cannot have run since.
             Some(plan) if step.marker().exists() || is_live(step, &plan) => plan,
             _ => decide_under_marker(step, self.seen)?,
@@ -149,20 +151,20 @@ fn probe_without_exchange(step: &Step<'_>) -> Result<Found<PutBackProof>, Fault>
 /// The objects that the rollback discards, from the list that was written when it was decided. If that write failed, this compares the
 /// datastores again, but only if K3s has not run on the restored one since.
 fn lost_objects(step: &Step<'_>, plan: &ExchangePlan) -> Lost {
-    let written = fs::read(step.lost_list()).ok().and_then(|json| serde_json::from_slice(&json).ok());
+    let saved_list = fs::read(step.lost_list()).ok().and_then(|json| serde_json::from_slice(&json).ok());
     let compare_again = || {
         let kind = step.target().datastore;
-        let kept = Datastore::of_home(&step.home(), kind).ok()?;
+        let rollback_copy = Datastore::of_home(&step.home(), kind).ok()?;
         let abandoned = Datastore::of_home(&Home::copied(&plan.keep, plan.apart.as_ref()), kind).ok()?;
         // In the copy, only the row that raised its revision is newer than the copy itself.
         let since = match &step.run().restore_plan {
             Some(restored) if restored.kept_inode == plan.abandoned_inode => Since::restored(restored.revision),
             _ => Since::forked(plan.kept_revision),
         };
-        compare(&kept, since, &abandoned).ok()
+        compare(&rollback_copy, since, &abandoned).ok()
     };
     let not_run_since = step.run().started.as_ref().is_none_or(|_| step.run().stopped.is_some());
-    written.or_else(|| if not_run_since { compare_again() } else { None }).unwrap_or_default()
+    saved_list.or_else(|| if not_run_since { compare_again() } else { None }).unwrap_or_default()
 }
 
 fn put_back_proof(step: &Step<'_>, plan: &ExchangePlan) -> PutBackProof {

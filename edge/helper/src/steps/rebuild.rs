@@ -85,23 +85,27 @@ impl Effect for Rebuild {
         for old in [&path, &partial] {
             remove_tree(old)?;
         }
-        let apart = step.apart().map(|dir| RelocatedDatastoreCopy {
+        let relocated = step.relocated_dir().map(|dir| RelocatedDatastoreCopy {
             path: beside(&dir, &step.mutation.run, ".restore").to_string_lossy().into_owned(),
             mounts: step.home().mounted(step.places),
         });
-        let made = rebuild(step, self, &partial, apart.as_ref())
+        let result = rebuild(step, self, &partial, relocated.as_ref())
             .and_then(|()| durable::rename(&partial, &path).attempt(|| format!("{} is not complete", path.display())))
-            .and_then(|()| proof(step, self, &path, apart.clone()));
-        let made = made.map_err(|fault| match fault.kind {
-            FaultKind::Failed | FaultKind::Refused if fault.hint.is_none() => with_hint(fault, other_source(self)),
+            .and_then(|()| proof(step, self, &path, relocated.clone()));
+        let result = result.map_err(|fault| match fault.kind {
+            FaultKind::Failed | FaultKind::Refused if fault.hint.is_none() => {
+                with_hint(fault, hint_for_other_source(self))
+            }
             _ => fault,
         });
-        if made.is_err() {
-            for old in [Some(path), Some(partial), apart.map(|apart| apart.path.into())].into_iter().flatten() {
+        if result.is_err() {
+            for old in
+                [Some(path), Some(partial), relocated.map(|relocated| relocated.path.into())].into_iter().flatten()
+            {
                 let _ = remove_tree(&old);
             }
         }
-        made
+        result
     }
 
     fn remembered(run: &NodeRun, proof: &RebuildProof) -> bool {
@@ -110,9 +114,9 @@ impl Effect for Rebuild {
 }
 
 /// Suggests another way to restore an earlier state if this copy is damaged.
-fn other_source(asked: &Rebuild) -> String {
-    match asked.what {
-        CopyKind::Kept => format!("restore the backup of that run instead: belay restore {}", asked.run),
+fn hint_for_other_source(request: &Rebuild) -> String {
+    match request.what {
+        CopyKind::Kept => format!("restore the backup of that run instead: belay restore {}", request.run),
         CopyKind::Backup => {
             "list the other backups: belay restore. To use a copy from elsewhere, add: --from DIR".to_owned()
         }
@@ -139,12 +143,12 @@ impl WithOthers for Rebuild {
 /// Builds the directory. If the live datastore is outside `server`, the earlier datastore is rebuilt next to the live one.
 fn rebuild(
     step: &mut Step<'_>,
-    asked: &Rebuild,
+    request: &Rebuild,
     to: &Path,
-    apart: Option<&RelocatedDatastoreCopy>,
+    relocated: Option<&RelocatedDatastoreCopy>,
 ) -> Result<(), Fault> {
-    let what = asked.what;
-    let (earlier, run) = find_restorable(step.places, what, &asked.run)?;
+    let what = request.what;
+    let (earlier, run) = find_restorable(step.places, what, &request.run)?;
     let from = Path::new(&earlier.path);
     let history = History::of_unit(step.places, &step.target().unit, &step.server());
     match what {
@@ -153,7 +157,7 @@ fn rebuild(
             let kind = earlier.datastore;
             let kept_home = Home::copied(&kept.path, kept.apart.as_ref());
             copy_tree(step, from, to, &is_old_etcd, &|name| is_of_datastore(kind, name) || history.contains(name))?;
-            let home = home_for_datastore(step, to, apart)?;
+            let home = home_for_datastore(step, to, relocated)?;
             copy_datastore(&kept_home, kind, home.server(), Mode::Exact, &mut |_| {})?;
             if !is_marked(&kept_home, kind, &kept.mark)? || !is_marked(&home, kind, &kept.mark)? {
                 return Err(failed(format!("the rollback copy {} was altered", from.display())));
@@ -167,7 +171,7 @@ fn rebuild(
             if run.proven.as_ref().is_none_or(|proven| (proven.digest, proven.root) != (receipt.digest, receipt.root)) {
                 return Err(failed(format!("the backup {} does not match its verification record", from.display())));
             }
-            rebuild_from_backup(step, asked, (from, &history), to, apart)
+            rebuild_from_backup(step, request, (from, &history), to, relocated)
         }
     }
 }
@@ -175,22 +179,22 @@ fn rebuild(
 /// Returns where to write the datastore of a rebuilt `server`: into the directory itself, or beside the live datastore
 /// if that is not in `server`. In the second case `db` becomes the same link as in the live `server`, or is left out if
 /// it is a mount point, because the mount stays where it is. If the link is in `db`, it is made there.
-fn home_for_datastore(step: &Step<'_>, to: &Path, apart: Option<&RelocatedDatastoreCopy>) -> Result<Home, Fault> {
+fn home_for_datastore(step: &Step<'_>, to: &Path, relocated: Option<&RelocatedDatastoreCopy>) -> Result<Home, Fault> {
     let (db, live) = (to.join("db"), step.server().join("db"));
     let what = || format!("{} could not be created", db.display());
-    let Some(apart) = apart else {
+    let Some(relocated) = relocated else {
         if db.is_symlink() {
             durable::remove(&db).attempt(what)?;
         }
         return Ok(Home::of(to));
     };
-    remove_tree(Path::new(&apart.path))?;
+    remove_tree(Path::new(&relocated.path))?;
     if let Ok(target) = fs::read_link(&live)
         && fs::read_link(&db).ok().as_ref() != Some(&target)
     {
         remove_tree(&db)?;
         durable::replace_link(&db, &target).attempt(what)?;
-    } else if apart.mounts.iter().any(|mount| mount == "db") {
+    } else if relocated.mounts.iter().any(|mount| mount == "db") {
         remove_tree(&db)?;
     } else if !live.is_symlink() {
         if db.is_symlink() {
@@ -203,7 +207,7 @@ fn home_for_datastore(step: &Step<'_>, to: &Path, apart: Option<&RelocatedDatast
             durable::replace_link(&to.join(name), &target).attempt(what)?;
         }
     }
-    Ok(Home::of(&apart.path))
+    Ok(Home::of(&relocated.path))
 }
 
 /// Copies everything from the backup, unless it is a backup of another server. Whatever the backup lacks comes from the live directory, if
@@ -211,14 +215,14 @@ fn home_for_datastore(step: &Step<'_>, to: &Path, apart: Option<&RelocatedDatast
 /// etcd snapshots are not copied.
 fn rebuild_from_backup(
     step: &mut Step<'_>,
-    asked: &Rebuild,
+    request: &Rebuild,
     (backup, history): (&Path, &History),
     to: &Path,
-    apart: Option<&RelocatedDatastoreCopy>,
+    relocated: Option<&RelocatedDatastoreCopy>,
 ) -> Result<(), Fault> {
     let live = step.server();
     let what = || format!("{} could not be rebuilt from {}", to.display(), backup.display());
-    if asked.takes_only_datastore() {
+    if request.takes_only_datastore() {
         durable::create_dir(to, 0o700).attempt(what)?;
     } else {
         copy_tree(step, &path_in_backup(backup, &live), to, &|_| false, &|name| history.contains(name))?;
@@ -248,24 +252,24 @@ fn rebuild_from_backup(
         };
         if let Err(fault) = copied {
             // In mode `aside`, the live directory may be damaged. An unreadable file in it must not prevent the restore.
-            if !step.sets_aside() {
+            if !step.is_aside_mode() {
                 return Err(fault);
             }
             remove_tree(&to.join(&name))?;
         }
     }
-    if asked.takes_only_datastore() {
+    if request.takes_only_datastore() {
         copy_shared_files(&server_dir_in_backup(backup, &step.data_dir())?, to)?;
     }
     let kind = step.target().datastore;
-    let home = home_for_datastore(step, to, apart)?;
+    let home = home_for_datastore(step, to, relocated)?;
     durable::create_dir(&home.server().join("db"), 0o700).attempt(what)?;
     if kind.is_embedded() {
-        make(&backup.join(kind.stored_name()), &live, home.server(), kind, asked.founders(step)).attempt(what)?;
+        make(&backup.join(kind.stored_name()), &live, home.server(), kind, request.founders(step)).attempt(what)?;
     }
     let db = to.join("db");
     // Old directories of etcd, which K3s keeps when it resets etcd.
-    for entry in fs::read_dir(live.join("db")).into_iter().flatten().flatten().filter(|_| apart.is_none()) {
+    for entry in fs::read_dir(live.join("db")).into_iter().flatten().flatten().filter(|_| relocated.is_none()) {
         let name = entry.file_name();
         if is_old_etcd(&Path::new("db").join(&name)) && entry.file_type().attempt(what)?.is_dir() {
             copy_tree(step, &entry.path(), &db.join(&name), &|_| true, &|_| false)?;
@@ -319,7 +323,7 @@ fn copy_tree(
 
 fn proof(
     step: &Step<'_>,
-    asked: &Rebuild,
+    request: &Rebuild,
     path: &Path,
     apart: Option<RelocatedDatastoreCopy>,
 ) -> Result<RebuildProof, Fault> {
@@ -330,7 +334,7 @@ fn proof(
     let revision = if kind.is_embedded() {
         Datastore::of_home(&home, kind).and_then(|read| read.revision()).attempt(what)?
     } else {
-        find_restorable(step.places, asked.what, &asked.run)?.0.revision
+        find_restorable(step.places, request.what, &request.run)?.0.revision
     };
     Ok(RebuildProof {
         inode: inode(Path::new(&path))

@@ -1,4 +1,7 @@
 //! `release` and `commit`: end the run on this node.
+//!
+//! Both remove the run's systemd units and temporary files. The previous binary and the rollback copy stay if the request sets
+//! `keep_way_back`, or if a rollback may still need them.
 
 use std::path::{Path, PathBuf};
 
@@ -31,9 +34,9 @@ impl Effect for Cleanup {
         if step.run().ended.is_some() {
             return Ok(Found::Done(proof(step)));
         }
-        let fenced =
+        let is_untouched_or_interlocked =
             step.target().way_back == RollbackMode::Untouched || step.places.interlock(&step.target().unit).exists();
-        Ok(if fenced {
+        Ok(if is_untouched_or_interlocked {
             Found::NotDone
         } else {
             Found::Partial("the start interlock is removed, but the run is still open".into())
@@ -49,15 +52,15 @@ impl Effect for Cleanup {
                 "a datastore restore is unfinished on this node; the start interlock stays until it has finished",
             ));
         }
-        let keep_way_back = self.keep_way_back;
-        if !keep_way_back && step.run().expects_new() {
+        let keep_rollback_files = self.keep_way_back;
+        if !keep_rollback_files && step.run().expects_new() {
             return Err(human(
                 "the new version is installed and was not rolled back: another Belay process has continued this run",
                 "run `belay resume` or `belay rollback` on the machine that has the state of that process",
             ));
         }
         // In mode `aside`, K3s did not work before the run either. It is left as it was found.
-        if !keep_way_back && step.sets_aside() && step.run().stopped.is_some() {
+        if !keep_rollback_files && step.is_aside_mode() && step.run().stopped.is_some() {
             if Unit::show(step.places, &step.target().unit)?.load_state != "not-found" {
                 queue_k3s_start(step.places, step.run(), &step.target().unit)?;
             }
@@ -65,7 +68,10 @@ impl Effect for Cleanup {
         }
         // This run has stopped K3s and not started it again. A coordinator that requests the cleanup now does not know how far the run has
         // progressed.
-        if !keep_way_back && step.run().stopped.is_some() && Unit::show(step.places, &step.target().unit)?.is_down() {
+        if !keep_rollback_files
+            && step.run().stopped.is_some()
+            && Unit::show(step.places, &step.target().unit)?.is_down()
+        {
             return Err(human(
                 format!("{} was stopped by this run and has not been started again", step.target().unit),
                 "start it, then run: belay resume",
@@ -76,25 +82,25 @@ impl Effect for Cleanup {
 
     fn act(&self, step: &mut Step<'_>) -> Result<CleanupProof, Fault> {
         catch_up_dependents(step.places, step.run());
-        let keep_way_back = self.keep_way_back;
+        let keep_rollback_files = self.keep_way_back;
         let run = step.run();
-        let new_in_place = match run.rebuilt {
+        let is_new_state_live = match run.rebuilt {
             // In a restore, the binary can be the same before and after, so its digest does not show which state is live.
             Some(_) => run.restored.is_some() && run.put_back.is_none(),
             None => step.binary_digest()? == step.target().new,
         };
         // If the new version is installed but has not passed the health checks, keep the previous binary and the rollback copy: a rollback
         // is impossible without them.
-        if !keep_way_back && (!new_in_place || step.run().vouched) {
-            drop_way_back(step)?;
+        if !keep_rollback_files && (!is_new_state_live || step.run().vouched) {
+            remove_rollback_files(step)?;
         }
         // A reboot run keeps these files, so that the last upgrade can still be rolled back.
-        if new_in_place && step.run().vouched && !run_changes_nothing(step) {
-            drop_older_ways_back(step)?;
+        if is_new_state_live && step.run().vouched && !run_changes_nothing(step) {
+            remove_older_rollback_files(step)?;
             note_restore(step.places, step.run());
         }
-        if new_in_place && step.sets_aside() {
-            keep_aside(step)?;
+        if is_new_state_live && step.is_aside_mode() {
+            keep_replaced_data(step)?;
         }
         // Remove what a restore rebuilt and did not use, or the live directory that it moved aside, which the rollback copy duplicates.
         for path in [step.rebuilt(), partial_path(&step.rebuilt())].into_iter().chain(datastore_copy(
@@ -133,11 +139,11 @@ impl Effect for Cleanup {
                 Lease::remove(step.places)?;
             }
         }
-        let state = match (new_in_place, step.run().seen_at_turn.is_some() || step.run().swapped_back) {
+        let state = match (is_new_state_live, step.run().is_rolling_back() || step.run().swapped_back) {
             (true, _) if step.run().vouched => "committed",
             (true, _) if run_changes_nothing(step) => "unchanged",
             (true, _) => "left on the new version",
-            (false, _) if step.sets_aside() => "unchanged",
+            (false, _) if step.is_aside_mode() => "unchanged",
             (false, true) => "restored",
             (false, false) => "unchanged",
         };
@@ -169,27 +175,27 @@ fn run_changes_nothing(step: &Step<'_>) -> bool {
 
 /// Removes this run's staged or previous binary and its rollback copy. After a `put-back`, the path of the copy holds the data of the
 /// abandoned version. `release` keeps that data as files, and no step restores it.
-fn drop_way_back(step: &Step<'_>) -> Result<(), Fault> {
+fn remove_rollback_files(step: &Step<'_>) -> Result<(), Fault> {
     let slot = step.slot();
     durable::remove(&slot).attempt(|| format!("{} could not be removed", slot.display()))?;
     if step.run().put_back_plan.is_none() {
-        remove_copy(&step.keep(), &step.server())?;
+        remove_copy(&step.rollback_copy_path(), &step.server())?;
         datastore_copy(step, &step.mutation.run, "").map_or(Ok(()), |copy| remove_tree(&copy))?;
     }
     Ok(())
 }
 
 /// The copy that a run made of a datastore outside `server`, which is beside that datastore.
-fn datastore_copy(step: &Step<'_>, run: &str, what: &str) -> Option<PathBuf> {
-    step.apart().map(|dir| beside(&dir, run, what))
+fn datastore_copy(step: &Step<'_>, run: &str, suffix: &str) -> Option<PathBuf> {
+    step.relocated_dir().map(|dir| beside(&dir, run, suffix))
 }
 
 /// Renames what a restore moved aside in mode `aside` to the name of the rollback copy. That data could not be read, and nothing else is
 /// left of that state, so it is kept until somebody prunes it.
-fn keep_aside(step: &Step<'_>) -> Result<(), Fault> {
+fn keep_replaced_data(step: &Step<'_>) -> Result<(), Fault> {
     let run = &step.mutation.run;
-    let apart = datastore_copy(step, run, ".restore").zip(datastore_copy(step, run, ""));
-    for (from, to) in [(step.rebuilt(), step.keep())].into_iter().chain(apart) {
+    let relocated_paths = datastore_copy(step, run, ".restore").zip(datastore_copy(step, run, ""));
+    for (from, to) in [(step.rebuilt(), step.rollback_copy_path())].into_iter().chain(relocated_paths) {
         if inode(&from).is_some() && inode(&to).is_none() {
             durable::rename(&from, &to)
                 .attempt(|| format!("{} could not be kept as {}", from.display(), to.display()))?;
@@ -200,7 +206,7 @@ fn keep_aside(step: &Step<'_>) -> Result<(), Fault> {
 
 /// Removes the previous binaries, rollback copies and discarded data of earlier runs. After this commit, they can no longer be used for a
 /// rollback. Backups are kept.
-fn drop_older_ways_back(step: &Step<'_>) -> Result<(), Fault> {
+fn remove_older_rollback_files(step: &Step<'_>) -> Result<(), Fault> {
     for old in all_runs(step.places).iter().filter(|run| run.id != step.mutation.run && run.ended.is_some()) {
         let slot = step.binary().with_file_name(format!(".k3s.belay-{}", old.id));
         durable::remove(&slot).attempt(|| format!("{} could not be removed", slot.display()))?;
@@ -223,6 +229,6 @@ fn proof(step: &Step<'_>) -> CleanupProof {
 }
 
 fn remaining_paths(step: &Step<'_>) -> Vec<String> {
-    let paths: [PathBuf; 3] = [step.slot(), step.keep(), step.places.backup_dir(&step.mutation.run)];
+    let paths: [PathBuf; 3] = [step.slot(), step.rollback_copy_path(), step.places.backup_dir(&step.mutation.run)];
     paths.iter().filter(|path| path.exists()).map(|path| path.to_string_lossy().into_owned()).collect()
 }

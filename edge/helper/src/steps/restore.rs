@@ -11,12 +11,12 @@ use belay_wire::{Fault, PutBackProof};
 
 use crate::datastore::Datastore;
 use crate::datastore::home::Home;
-use crate::datastore::lost::{Lost, Since, compare, keep_values};
+use crate::datastore::lost::{Lost, Since, compare, save_lost_values};
 use crate::datastore::mark::is_marked;
 use crate::exchange::binary::has_binary;
 use crate::exchange::down::Down;
 use crate::exchange::history::link_history;
-use crate::exchange::marker::{drop_marker, raise_marker};
+use crate::exchange::marker::{create_marker, drop_marker};
 use crate::exchange::packaged::Leaving;
 use crate::exchange::plan::{LARGE_MARGIN, MARGIN, exchange_as_planned, exchange_proof, is_live, is_or_was_live};
 use crate::exchange::stopped_copy::check_stopped_copy;
@@ -35,8 +35,8 @@ use crate::node::step::Step;
 impl Effect for Restore {
     fn probe(&self, step: &mut Step<'_>) -> Result<Found<PutBackProof>, Fault> {
         let Some(plan) = step.run().restore_plan.clone() else { return Ok(Found::NotDone) };
-        let live = is_or_was_live(step, &plan, step.run().restored.is_some());
-        let done = live && has_binary(step, plan.binary)? && !step.marker().exists();
+        let is_copy_live = is_or_was_live(step, &plan, step.run().restored.is_some());
+        let done = is_copy_live && has_binary(step, plan.binary)? && !step.marker().exists();
         if done {
             Ok(Found::Done(restore_proof(step, &plan)))
         } else {
@@ -45,7 +45,7 @@ impl Effect for Restore {
     }
 
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
-        if step.run().seen_at_turn.is_some() {
+        if step.run().is_rolling_back() {
             return Err(refused("this run is rolling back"));
         }
         Down::require(step).map_err(|fault| stale(fault.message))?;
@@ -53,8 +53,12 @@ impl Effect for Restore {
             // The decision still holds if the marker is there or the exchange is done: K3s cannot have run since.
             Some(plan) if step.marker().exists() || is_live(step, &plan) => plan,
             _ => {
-                raise_marker(step, &step.server(), &step.rebuilt())?;
-                let decided = if step.sets_aside() { decide_aside(step, self.seen) } else { decide(step, self.seen) };
+                create_marker(step, &step.server(), &step.rebuilt())?;
+                let decided = if step.is_aside_mode() {
+                    decide_without_rollback(step, self.seen)
+                } else {
+                    decide(step, self.seen)
+                };
                 if decided.is_err() && !step.run().is_held() {
                     drop_marker(step)?;
                 }
@@ -77,11 +81,11 @@ impl Effect for Restore {
 }
 
 /// Decides everything before the first exchange, and writes the list of objects that the restore discards.
-fn decide(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
-    let (Some(kept), Some(rebuilt)) = (step.run().kept.clone(), step.run().rebuilt.clone()) else {
+fn decide(step: &mut Step<'_>, seen_revision: u64) -> Result<ExchangePlan, Fault> {
+    let (Some(rollback_copy), Some(rebuilt)) = (step.run().kept.clone(), step.run().rebuilt.clone()) else {
         return Err(refused("there is no rollback copy, or no data was prepared for the restore"));
     };
-    if let Err(why) = check_stopped_copy(step, &kept)? {
+    if let Err(why) = check_stopped_copy(step, &rollback_copy)? {
         return Err(stale(format!("the rollback copy is stale: {why}")));
     }
     let target = step.target().clone();
@@ -99,21 +103,23 @@ fn decide(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
     let what = || "one of the two datastores could not be read";
     step.channel.progress("comparing the two datastores", 0, 0);
     let earlier = Datastore::of_home(&copy, target.datastore).attempt(what)?;
-    let present = Datastore::of_home(&Home::copied(&kept.path, kept.apart.as_ref()), target.datastore).attempt(what)?;
+    let present =
+        Datastore::of_home(&Home::copied(&rollback_copy.path, rollback_copy.apart.as_ref()), target.datastore)
+            .attempt(what)?;
     let lost = compare(&earlier, Since::copied(rebuilt.revision), &present).attempt(what)?;
     drop((earlier, present));
     let json = serde_json::to_vec(&lost).attempt(|| "the list of discarded objects could not be encoded as JSON")?;
-    durable::replace(&step.left_list(), &json, 0o600)
+    durable::replace(&step.restore_lost_list(), &json, 0o600)
         .attempt(|| "the list of discarded objects could not be written")?;
-    keep_values(step.places, &step.mutation.run, &lost);
+    save_lost_values(step.places, &step.mutation.run, &lost);
     let staged = step.run().staged.clone().ok_or_else(|| refused("nothing is staged on this node"))?;
-    let highest = rebuilt.revision.max(kept.revision).max(seen);
+    let highest = rebuilt.revision.max(rollback_copy.revision).max(seen_revision);
     // The rollback copy has no audit logs or etcd snapshots, and `release` removes the directory that holds them now.
     link_history(step, &History::of(&found.config, &step.server()), path, rebuilt.apart.as_ref())?;
     Ok(ExchangePlan {
         history_error: None,
         kept_inode: rebuilt.inode,
-        abandoned_inode: kept.server_inode,
+        abandoned_inode: rollback_copy.server_inode,
         carry: carry::files_to_carry_over(&step.server(), path, &Leaving::old_version(step), Some(&found.config))?,
         sides: sides::sides_of_copy(step, path, rebuilt.apart.as_ref()),
         apart: rebuilt.apart,
@@ -123,7 +129,7 @@ fn decide(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
         links: links_for(&step.program_dir(), &staged.data_hash, &data_links(&step.program_dir())),
         revision: highest.saturating_add(MARGIN),
         kept_revision: rebuilt.revision,
-        abandoned_revision: Some(kept.revision),
+        abandoned_revision: Some(rollback_copy.revision),
         begun_up: step.now().uptime.as_millis(),
         lay_down: Vec::new(),
     })
@@ -132,7 +138,7 @@ fn decide(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
 /// Decides a restore that cannot be rolled back (mode `aside`): the current state is unreadable, or several servers are restored together.
 /// No rollback copy is made: the current state is moved aside unchanged. Files that this machine lacks come from the backup, if it is a
 /// backup of this server.
-fn decide_aside(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
+fn decide_without_rollback(step: &mut Step<'_>, seen_revision: u64) -> Result<ExchangePlan, Fault> {
     let Some(rebuilt) = step.run().rebuilt.clone() else { return Err(refused("no data was prepared for the restore")) };
     let target = step.target().clone();
     if step.slot_digest()? != Some(target.new) && !has_binary(step, target.new)? {
@@ -148,10 +154,10 @@ fn decide_aside(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
     let has_own_backup = together.as_ref().is_none_or(MultiServerRestore::is_own_backup);
     // All servers have the same objects, so one list is enough.
     if together.is_some() && has_own_backup && target.datastore.is_embedded() {
-        list_what_is_left(step, &copy, rebuilt.revision);
+        list_discarded_objects(step, &copy, rebuilt.revision);
     }
     // Several servers need the same revision. The last one of a broken datastore is unknown.
-    let revision = together.map_or(rebuilt.revision.max(seen).saturating_add(LARGE_MARGIN), |it| it.revision);
+    let revision = together.map_or(rebuilt.revision.max(seen_revision).saturating_add(LARGE_MARGIN), |it| it.revision);
     let revision = step.run().rows_exchanged.as_ref().map_or(revision, |rows| rows.revision);
     let config = Installation::of_unit(step.places, &target.unit).ok().map(|found| found.config);
     let history = config.as_ref().map_or_else(History::default, |config| History::of(config, &step.server()));
@@ -178,7 +184,7 @@ fn decide_aside(step: &mut Step<'_>, seen: u64) -> Result<ExchangePlan, Fault> {
 
 /// Writes the list of objects that the restore discards, if the current datastore is readable. Ignores errors: the restore must not fail
 /// because of a list, and the current data is kept as files.
-fn list_what_is_left(step: &mut Step<'_>, copy: &Home, revision: u64) {
+fn list_discarded_objects(step: &mut Step<'_>, copy: &Home, revision: u64) {
     step.channel.progress("comparing the two datastores", 0, 0);
     let kind = step.target().datastore;
     let read =
@@ -186,16 +192,16 @@ fn list_what_is_left(step: &mut Step<'_>, copy: &Home, revision: u64) {
     let lost =
         read.and_then(|(earlier, present)| compare(&earlier, Since::copied(revision), &present)).unwrap_or_default();
     let json = serde_json::to_vec(&lost).unwrap_or_default();
-    let _ = durable::replace(&step.left_list(), &json, 0o600);
-    keep_values(step.places, &step.mutation.run, &lost);
+    let _ = durable::replace(&step.restore_lost_list(), &json, 0o600);
+    save_lost_values(step.places, &step.mutation.run, &lost);
 }
 
 fn restore_proof(step: &Step<'_>, plan: &ExchangePlan) -> PutBackProof {
     let lost: Lost =
-        fs::read(step.left_list()).ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default();
+        fs::read(step.restore_lost_list()).ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default();
     // The rollback copy holds the state before the restore, so `release` removes the directory that the exchange moved aside. Without a
     // rollback copy, that directory is all that is left of this state, and it is kept under the name of the copy.
-    let kept = step.run().kept.as_ref().map(|kept| kept.path.clone());
-    let aside = kept.unwrap_or_else(|| step.keep().to_string_lossy().into_owned());
-    PutBackProof { abandoned: aside, ..exchange_proof(step, plan, lost) }
+    let copy_path = step.run().kept.as_ref().map(|copy| copy.path.clone());
+    let replaced_data_path = copy_path.unwrap_or_else(|| step.rollback_copy_path().to_string_lossy().into_owned());
+    PutBackProof { abandoned: replaced_data_path, ..exchange_proof(step, plan, lost) }
 }

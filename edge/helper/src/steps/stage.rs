@@ -1,4 +1,7 @@
 //! `stage`: writes the new binary next to the installed one, verifies it, and extracts its files ahead of time.
+//!
+//! The *slot* is the path of the staged binary, `.k3s.belay-RUN`. The binary arrives over the channel, unless the request names a file that
+//! is already on the node (`have`).
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read as _, Write as _};
@@ -55,7 +58,7 @@ impl Effect for Stage {
             return Err(refused("the artifact does not match the plan"));
         }
         ensure_approved(step, artifact.digest, self.have.is_some())?;
-        if step.sets_aside() && !step.binary().exists() {
+        if step.is_aside_mode() && !step.binary().exists() {
             return Ok(Before::default());
         }
         let installed = step.binary_digest()?;
@@ -102,11 +105,15 @@ fn scratch(step: &Step<'_>) -> PathBuf {
     step.program_dir().join(format!(".belay-extract-{}", step.mutation.run))
 }
 
-fn stage_artifact(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&str>) -> Result<StageProof, Fault> {
+fn stage_artifact(
+    step: &mut Step<'_>,
+    artifact: &ArtifactSpec,
+    local_source: Option<&str>,
+) -> Result<StageProof, Fault> {
     let slot = step.slot();
     durable::remove(&slot)
         .attempt(|| format!("the previously staged binary {} could not be removed", slot.display()))?;
-    write_slot(step, artifact, have)?;
+    write_slot(step, artifact, local_source)?;
     // Computes the digest from the file, not from the received bytes: only what is on the disk will be executed.
     let (digest, size) = digest_file(&slot).attempt(|| format!("{} could not be read", slot.display()))?;
     if digest != artifact.digest {
@@ -126,8 +133,8 @@ fn stage_artifact(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&st
     let output = run_staged(&slot, &scratch, &["--version"], Duration::from_secs(30))?;
     // Catches a mirror that serves another release together with matching checksums.
     let version = stated_version(&output).filter(|version| *version == artifact.tag).ok_or_else(|| {
-        let said = output.lines().next().unwrap_or_default();
-        failed(format!("the artifact reports the version `{said}`, expected {}", artifact.tag))
+        let first_line = output.lines().next().unwrap_or_default();
+        failed(format!("the artifact reports the version `{first_line}`, expected {}", artifact.tag))
             .with_code(ErrorCode::VerificationFailed)
     })?;
     step.channel.progress("extracting the new version ahead of time", 0, 0);
@@ -146,7 +153,7 @@ fn stage_artifact(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&st
     })
 }
 
-fn write_slot(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&str>) -> Result<(), Fault> {
+fn write_slot(step: &mut Step<'_>, artifact: &ArtifactSpec, local_source: Option<&str>) -> Result<(), Fault> {
     let slot = step.slot();
     let what = || format!("the staged binary {} could not be written", slot.display());
     if let Some(dir) = slot.parent() {
@@ -161,7 +168,7 @@ fn write_slot(step: &mut Step<'_>, artifact: &ArtifactSpec, have: Option<&str>) 
         .open(&slot)
         .attempt(what)?;
     let mut written = 0u64;
-    let mut source = match have {
+    let mut source = match local_source {
         Some(path) => Some(File::open(path).attempt(|| format!("the artifact {path} could not be opened"))?),
         None => None,
     };

@@ -1,4 +1,7 @@
 //! `start`: starts the unit and waits until it reports READY to systemd.
+//!
+//! systemd gives each start of a unit a new *invocation* ID. The intent in the journal records the ID of the invocation that has ended, so
+//! any other ID belongs to a later start.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -8,9 +11,9 @@ use belay_journal::durable;
 use belay_steps::Start;
 use belay_wire::{Fault, FaultKind, StartProof};
 
-use crate::facts::log::last_words;
+use crate::facts::log::last_log_error;
 use crate::facts::process::process_facts;
-use crate::facts::unit::{Unit, pause_after_look, queue, reset_failed};
+use crate::facts::unit::{Unit, pause_after_poll, queue, reset_failed};
 use crate::files::fault::{failed, fault, refused};
 use crate::node::dependents::{catch_up_dependents, queue_k3s_start};
 use crate::node::effect::{Effect, Found};
@@ -26,8 +29,8 @@ impl Effect for Start {
         let unit = Unit::show(step.places, &step.target().unit)?;
         step.seen = Some(unit.clone());
         if unit.active_state != "active" {
-            let begun = unit.active_state == "activating";
-            return Ok(if begun { Found::Partial("the unit is starting".into()) } else { Found::NotDone });
+            let is_starting = unit.active_state == "activating";
+            return Ok(if is_starting { Found::Partial("the unit is starting".into()) } else { Found::NotDone });
         }
         if step.run().start_after.as_ref().is_some_and(|before| *before == unit.invocation) {
             return Ok(Found::NotDone);
@@ -54,67 +57,67 @@ impl Effect for Start {
                 .with_code(ErrorCode::VerificationFailed));
         }
         let unit = last_seen_unit(step)?;
-        let comes_up = unit.active_state == "activating" && unit.sub_state != "auto-restart";
-        if (comes_up || unit.active_state == "active") && runs_expected_version(step, &unit) == Some(false) {
+        let is_starting = unit.active_state == "activating" && unit.sub_state != "auto-restart";
+        if (is_starting || unit.active_state == "active") && runs_expected_version(step, &unit) == Some(false) {
             return Err(refused(format!("{} runs the other version and was not stopped", unit.name)));
         }
         // Unless this is a rollback, `stop` has already reset the unit's failures. Each call to systemd prolongs the downtime, so this one
         // is made only if it is needed.
-        let clean = unit.active_state == "inactive" && unit.result == "success" && unit.restarts == 0;
-        if !clean || step.run().seen_at_turn.is_some() {
+        let has_no_failures = unit.active_state == "inactive" && unit.result == "success" && unit.restarts == 0;
+        if !has_no_failures || step.run().is_rolling_back() {
             reset_failed(step.places, &unit.name);
         }
         let run = step.run();
         // If this intent is repeated, it keeps the invocation that had ended before the first one.
         let is_repeated = run.stopped.is_none() && run.started.is_none();
-        let known = run.start_after.clone().filter(|known| is_repeated && !(comes_up && *known == unit.invocation));
-        let before = match known {
-            Some(known) => known,
+        let recorded_invocation =
+            run.start_after.clone().filter(|id| is_repeated && !(is_starting && *id == unit.invocation));
+        let ended_invocation = match recorded_invocation {
+            Some(recorded_invocation) => recorded_invocation,
             // A boot or somebody else is starting the unit already. The current invocation is then the one to wait for,
             // so the intent must not record it as the one that has ended.
-            None if comes_up => run.stopped.as_ref().map(|stopped| stopped.invocation.clone()).unwrap_or_default(),
+            None if is_starting => run.stopped.as_ref().map(|stopped| stopped.invocation.clone()).unwrap_or_default(),
             None => unit.invocation,
         };
-        Ok(Before { invocation: Some(before), ..Before::default() })
+        Ok(Before { invocation: Some(ended_invocation), ..Before::default() })
     }
 
     fn act(&self, step: &mut Step<'_>) -> Result<StartProof, Fault> {
         let name = step.target().unit.clone();
         let begun = Instant::now();
         cancel_restart(step, begun)?;
-        if step.run().seen_at_turn.is_some() {
+        if step.run().is_rolling_back() {
             // K3s may need this space to start. If the reserve cannot be removed, K3s itself reports what it lacks.
             let _ = durable::remove(&start_reserve(step.target(), &step.mutation.run));
         }
         queue_k3s_start(step.places, step.run(), &name)?;
-        let ended = step.run().start_after.clone().unwrap_or_default();
-        let mut started = String::new();
+        let ended_invocation = step.run().start_after.clone().unwrap_or_default();
+        let mut new_invocation = String::new();
         loop {
-            let asked = Instant::now();
+            let poll_start = Instant::now();
             let unit = Unit::show(step.places, &name)?;
             // While the unit is still stopping, systemd shows the invocation that is ending.
-            if started.is_empty() && !unit.is_down() && unit.invocation != ended {
-                started.clone_from(&unit.invocation);
+            if new_invocation.is_empty() && !unit.is_down() && unit.invocation != ended_invocation {
+                new_invocation.clone_from(&unit.invocation);
             }
             let is_ready = unit.active_state == "active" && unit.restarts == 0;
-            if is_ready && !started.is_empty() && unit.invocation == started {
+            if is_ready && !new_invocation.is_empty() && unit.invocation == new_invocation {
                 if mutated(Mutant::DropKeepEarly) && step.run().expects_new() {
-                    let _ = crate::files::tree::remove_tree(&step.keep());
+                    let _ = crate::files::tree::remove_tree(&step.rollback_copy_path());
                 }
                 // A unit that is not ordered after K3s may have failed without its API.
                 self.complete(step);
                 return Ok(StartProof { took: begun.elapsed().into(), ..proof(step, &unit) });
             }
-            if let Some(why) = why_start_failed(&unit, &started) {
-                let said = last_words(step.places, &name, &step.data_dir());
-                return Err(
-                    failed(format!("{name} did not start: {why}; from its log: {said}")).with_unit_result(&unit.result)
-                );
+            if let Some(why) = why_start_failed(&unit, &new_invocation) {
+                let log_line = last_log_error(step.places, &name, &step.data_dir());
+                return Err(failed(format!("{name} did not start: {why}; from its log: {log_line}"))
+                    .with_unit_result(&unit.result));
             }
             if begun.elapsed() >= step.mutation.deadline.duration() {
-                let said = last_words(step.places, &name, &step.data_dir());
+                let log_line = last_log_error(step.places, &name, &step.data_dir());
                 let message = format!(
-                    "{name} was {} ({}) and did not become ready in time; from its log: {said}",
+                    "{name} was {} ({}) and did not become ready in time; from its log: {log_line}",
                     unit.active_state, unit.sub_state
                 );
                 return Err(fault(FaultKind::Deadline, message));
@@ -123,7 +126,7 @@ impl Effect for Start {
                 return Err(failed("the Belay process disconnected while the unit was starting"));
             }
             step.channel.progress(&format!("waiting for READY: {} ({})", unit.active_state, unit.sub_state), 0, 0);
-            thread::sleep(pause_after_look(asked.elapsed()));
+            thread::sleep(pause_after_poll(poll_start.elapsed()));
         }
     }
 

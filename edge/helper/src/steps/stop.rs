@@ -47,20 +47,17 @@ impl Effect for Stop {
         let run = step.run();
         // A rollback may stop K3s at any time. Otherwise, everything that the upgrade and its rollback need must be ready before K3s stops.
         // A clone has nothing to lose.
-        if run.seen_at_turn.is_none() && !step.places.is_clone() {
+        if !run.is_rolling_back() && !step.places.is_clone() {
             if run.staged.is_none() {
                 return Err(refused("nothing is staged on this node"));
             }
             let has_data = has_own_data(step.target()) && step.target().datastore != DatastoreKind::External;
-            if run.proven.is_none() && has_data && !step.sets_aside() {
+            if run.proven.is_none() && has_data && !step.is_aside_mode() {
                 return Err(refused("this node's backup is not verified"));
             }
         }
         // If `put-back` would refuse this copy, refuse it now, before K3s is stopped.
-        if run.seen_at_turn.is_some()
-            && run.class == RollbackMode::Keep
-            && run.expects_new()
-            && run.put_back_plan.is_none()
+        if run.is_rolling_back() && run.class == RollbackMode::Keep && run.expects_new() && run.put_back_plan.is_none()
         {
             refuse_short_copy(run)?;
         }
@@ -68,13 +65,13 @@ impl Effect for Stop {
             refuse_if_unable_to_start(step)?;
         }
         let unit = Unit::show(step.places, &step.target().unit)?;
-        if step.run().seen_at_turn.is_none() && step.run().staged.is_some() && !step.sets_aside() {
+        if !step.run().is_rolling_back() && step.run().staged.is_some() && !step.is_aside_mode() {
             let target = step.target().clone();
-            let (installed, slot) = warm_page_cache(step)?;
+            let (installed_digest, staged_digest) = warm_page_cache(step)?;
             // Refuses now, while K3s still runs, what `swap` would refuse later.
             let before_swap = (target.old, Some(target.new));
             let after_swap = (target.new, Some(target.old));
-            if ![before_swap, after_swap].contains(&(installed, slot)) {
+            if ![before_swap, after_swap].contains(&(installed_digest, staged_digest)) {
                 return Err(refused(format!("{} or the staged binary has changed since staging", target.binary)));
             }
             reset_failed(step.places, &target.unit);
@@ -90,21 +87,21 @@ impl Effect for Stop {
 
     fn act(&self, step: &mut Step<'_>) -> Result<StopProof, Fault> {
         let name = step.target().unit.clone();
-        let Unit { invocation: ended, main_pid, .. } = Unit::show(step.places, &name)?;
+        let Unit { invocation: ended_invocation, main_pid, .. } = Unit::show(step.places, &name)?;
         let begun = Instant::now();
-        let forward = step.run().seen_at_turn.is_none();
+        let is_before_rollback = !step.run().is_rolling_back();
         // If the coordinator has disconnected, do not stop K3s: nothing would start it again.
-        if forward && step.channel.orphaned() {
+        if is_before_rollback && step.channel.orphaned() {
             return Err(failed("the Belay process disconnected before the unit was stopped; it is still running"));
         }
         queue(step.places, "stop", &name)?;
-        let mut terminated = None;
+        let mut terminated_pid = None;
         loop {
             let down = Down::check(step)?;
             if down.blockers.is_empty() {
                 return Ok(StopProof {
                     active_state: down.unit.active_state,
-                    invocation: ended,
+                    invocation: ended_invocation,
                     boot_id: step.now().boot_id,
                     took: begun.elapsed().into(),
                 });
@@ -113,17 +110,17 @@ impl Effect for Stop {
             // down.
             if down.unit.is_down()
                 && let Some(containerd) = &down.containerd
-                && terminated != Some(containerd.pid)
+                && terminated_pid != Some(containerd.pid)
             {
                 containerd.terminate();
-                terminated = Some(containerd.pid);
+                terminated_pid = Some(containerd.pid);
             }
             if begun.elapsed() >= step.mutation.deadline.duration() {
                 let message = format!("{name} did not stop in time: {}", down.blockers.join("; "));
                 return Err(fault(FaultKind::Deadline, message));
             }
             if step.channel.orphaned() {
-                if forward {
+                if is_before_rollback {
                     // An upgrade must not end here with K3s down, so start it again.
                     queue_k3s_start(step.places, step.run(), &name)?;
                 }
@@ -143,8 +140,9 @@ impl Effect for Stop {
 /// block them.
 fn is_upgrade(step: &Step<'_>) -> bool {
     let (run, target) = (step.run(), step.target());
-    let goes_back = run.seen_at_turn.is_some() || run.rebuilt.is_some() || target.new_version < target.old_version;
-    !goes_back && !step.places.is_clone()
+    let is_rollback_or_restore =
+        run.is_rolling_back() || run.rebuilt.is_some() || target.new_version < target.old_version;
+    !is_rollback_or_restore && !step.places.is_clone()
 }
 
 /// Poll interval while the main process is alive.

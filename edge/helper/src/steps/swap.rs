@@ -7,7 +7,7 @@ use belay_wire::{Fault, SwapProof};
 use crate::exchange::binary::{binary_proof, exchange_with_slot, sync_binary};
 use crate::exchange::data_check::refuse_reinstall;
 use crate::exchange::down::Down;
-use crate::exchange::marker::{drop_marker, raise_marker};
+use crate::exchange::marker::{create_marker, drop_marker};
 use crate::exchange::packaged::Leaving;
 use crate::exchange::stopped_copy::check_stopped_copy;
 use crate::facts::links::{data_links, links_for, set_links};
@@ -20,13 +20,13 @@ use crate::node::step::{Step, needs_others};
 impl Effect for Swap {
     fn probe(&self, step: &mut Step<'_>) -> Result<Found<SwapProof>, Fault> {
         let target = step.target();
-        let (path, slot) = (step.binary_digest()?, step.slot_digest()?);
-        if path == target.old {
+        let (installed_digest, slot_digest) = (step.binary_digest()?, step.slot_digest()?);
+        if installed_digest == target.old {
             return Ok(Found::NotDone);
         }
-        if path != target.new || slot != Some(target.old) {
+        if installed_digest != target.new || slot_digest != Some(target.old) {
             return Ok(Found::Partial(format!(
-                "{} has the digest {path}, which matches neither version",
+                "{} has the digest {installed_digest}, which matches neither version",
                 target.binary
             )));
         }
@@ -39,31 +39,31 @@ impl Effect for Swap {
         if step.marker().exists() && step.run().put_back_plan.is_none() {
             return Ok(Found::Partial("the marker file of the binary replacement still exists".into()));
         }
-        Ok(Found::Done(binary_proof(step, path)))
+        Ok(Found::Done(binary_proof(step, installed_digest)))
     }
 
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
         let target = step.target();
         let before = Before { links: data_links(&step.program_dir()), ..Before::default() };
-        if step.run().seen_at_turn.is_some() {
+        if step.run().is_rolling_back() {
             return Err(refused("this run is rolling back"));
         }
-        let slot = step.slot_digest()?;
+        let slot_digest = step.slot_digest()?;
         // An earlier attempt has exchanged the binary. Only the links are left to move.
-        if step.binary_digest()? == target.new && slot == Some(target.old) {
+        if step.binary_digest()? == target.new && slot_digest == Some(target.old) {
             return Ok(before);
         }
-        check_way_back(step)?;
+        ensure_rollback_is_possible(step)?;
         refuse_reinstall(step)?;
         // This is the digest of the very file that will be executed. If the file is unchanged since then, it was
         // computed before the stop.
-        if slot != Some(target.new) && !mutated(Mutant::SwapUnverified) {
+        if slot_digest != Some(target.new) && !mutated(Mutant::SwapUnverified) {
             return Err(refused(format!("the staged binary {} is not the verified artifact", step.slot().display())));
         }
-        let path = step.binary_digest()?;
-        if path != target.old {
+        let installed_digest = step.binary_digest()?;
+        if installed_digest != target.old {
             return Err(refused(format!(
-                "{} has the digest {path}, but the plan was made for a different binary",
+                "{} has the digest {installed_digest}, but the plan was made for a different binary",
                 target.binary
             )));
         }
@@ -84,14 +84,14 @@ impl Effect for Swap {
         let hash = step.run().staged.as_ref().map(|staged| staged.data_hash.clone());
         let hash = hash.ok_or_else(|| refused("nothing is staged on this node"))?;
         set_links(&step.program_dir(), &links_after(step, &hash))?;
-        let path = step.binary_digest()?;
-        if path != step.target().new {
+        let installed_digest = step.binary_digest()?;
+        if installed_digest != step.target().new {
             return Err(failed(format!(
-                "after the replacement, {} has the unexpected digest {path}",
+                "after the replacement, {} has the unexpected digest {installed_digest}",
                 step.target().binary
             )));
         }
-        Ok(binary_proof(step, path))
+        Ok(binary_proof(step, installed_digest))
     }
 
     fn remembered(run: &NodeRun, proof: &SwapProof) -> bool {
@@ -100,7 +100,7 @@ impl Effect for Swap {
 }
 
 /// Checks that K3s is down and, if the rollback uses a copy, that the rollback copy still equals the live data.
-fn check_way_back(step: &Step<'_>) -> Result<(), Fault> {
+fn ensure_rollback_is_possible(step: &Step<'_>) -> Result<(), Fault> {
     if needs_others(step.target()) {
         return Down::require(step).map(drop).map_err(|fault| stale(fault.message));
     }
@@ -112,8 +112,8 @@ fn check_way_back(step: &Step<'_>) -> Result<(), Fault> {
 /// and if somebody started K3s meanwhile, the copy would lack what the old version wrote. The marker keeps K3s down from this check until
 /// the exchange. So if the new version is found installed after a kill or a power failure, the copy is exact, no matter what has run since.
 fn exchange_under_marker(step: &mut Step<'_>) -> Result<(), Fault> {
-    raise_marker(step, &step.binary(), &step.slot())?;
-    check_way_back(step)?;
+    create_marker(step, &step.binary(), &step.slot())?;
+    ensure_rollback_is_possible(step)?;
     // A manual rollback that keeps the data is a swap to the earlier version.
     if step.target().new_version < step.target().old_version {
         Leaving::old_version(step).set_manifests_aside(step, false);

@@ -10,7 +10,7 @@ use belay_wire::{Fault, SwapProof};
 use crate::exchange::binary::{binary_proof, exchange_with_slot, sync_binary};
 use crate::exchange::data_check::refuse_damaged_data;
 use crate::exchange::down::Down;
-use crate::exchange::marker::{drop_marker, raise_marker};
+use crate::exchange::marker::{create_marker, drop_marker};
 use crate::exchange::packaged::Leaving;
 use crate::exchange::stopped_copy::{may_have_run_since_copy, new_version_ran, too_late};
 use crate::facts::links::{data_links, set_links};
@@ -31,7 +31,8 @@ impl Effect for SwapBack {
         let links_are_back = run.links_before.is_empty() || run.links_before == data_links(&step.program_dir());
         // After a `put-back`, the path of the copy holds the data of the abandoned version, which must be kept.
         let removes_copy = run.put_back_plan.is_none() && !run.leaves_data();
-        let has_copy = removes_copy && (step.keep().exists() || partial_path(&step.keep()).exists());
+        let has_copy =
+            removes_copy && (step.rollback_copy_path().exists() || partial_path(&step.rollback_copy_path()).exists());
         if has_copy || !links_are_back || has_stray_marker(step) {
             return Ok(Found::Partial(
                 "the rollback copy, the marker file or the links to the new version still exist".into(),
@@ -81,8 +82,8 @@ impl Effect for SwapBack {
     }
 
     fn act(&self, step: &mut Step<'_>) -> Result<SwapProof, Fault> {
-        let new = step.binary_digest()? == step.target().new;
-        let exchanged = if new { exchange_under_marker(step) } else { sync_binary(step) };
+        let is_new_installed = step.binary_digest()? == step.target().new;
+        let exchanged = if is_new_installed { exchange_under_marker(step) } else { sync_binary(step) };
         // Removes the marker even if the exchange failed, and also one that an interrupted attempt left. Otherwise
         // K3s could not start.
         if step.run().restore_plan.is_none() {
@@ -95,8 +96,8 @@ impl Effect for SwapBack {
         }
         // In mode `binary-only`, keep the copy until the old version has passed the health checks: it may still have to be restored.
         if !step.run().leaves_data() {
-            let keep = step.keep();
-            for path in [partial_path(&keep), keep] {
+            let copy_path = step.rollback_copy_path();
+            for path in [partial_path(&copy_path), copy_path] {
                 drop_copy(step, &path)?;
             }
         }
@@ -125,14 +126,14 @@ fn swap_back_proof(step: &Step<'_>, digest: Digest) -> SwapProof {
 /// while, and somebody may have started the new version meanwhile. Then the old version must not start on what the new one wrote, and the
 /// intent in the journal would be wrong. The marker keeps K3s down from this check until the exchange.
 fn exchange_under_marker(step: &mut Step<'_>) -> Result<(), Fault> {
-    raise_marker(step, &step.binary(), &step.slot())?;
+    create_marker(step, &step.binary(), &step.slot())?;
     let unit = Down::require(step).map_err(|fault| stale(fault.message))?;
-    let ran = if step.run().leaves_data() {
+    let new_version_has_run = if step.run().leaves_data() {
         !step.run().exposed && may_have_run_since_copy(step, &unit)?
     } else {
         new_version_ran(step)?
     };
-    if ran {
+    if new_version_has_run {
         return Err(stale("the new version ran during the rollback"));
     }
     if step.run().leaves_data() && step.run().exposed {

@@ -40,21 +40,21 @@ pub(crate) enum Due {
     Cleanup,
     /// The new version has not passed the health checks, or the run was already rolling back: return to the old version using the plan's
     /// rollback mode.
-    GoBack,
+    RollBack,
 }
 
 /// Decides what to do. Depends only on the node's journal and on how long the coordinator has been silent.
 pub(crate) fn due_action(run: &NodeRun, silent: Span) -> Option<Due> {
     let lease_expired = run.lease.is_some_and(|lease| silent >= lease);
     // If the new version has passed the health checks and no rollback has started since, the watchdog leaves it in place.
-    let new_version_stays = run.vouched && run.seen_at_turn.is_none() && !mutated(Mutant::GuardIgnoresVouch);
+    let new_version_stays = run.vouched && !run.is_rolling_back() && !mutated(Mutant::GuardIgnoresVouch);
     if !lease_expired || run.ended.is_some() || run.stood_down || new_version_stays {
         return None;
     }
     if !run.stop_intended {
         return Some(Due::Cleanup);
     }
-    (!run.guard_done).then_some(Due::GoBack)
+    (!run.guard_done).then_some(Due::RollBack)
 }
 
 /// Checks every unfinished run. Returns a sentence for each run that needed the watchdog: what it did, or why it failed.
@@ -64,9 +64,9 @@ pub fn guard(places: &NodePaths) -> Vec<String> {
     let now = Now::read(places);
     let lease = Lease::read(places);
     // Usually the last heartbeat is recent, and the check only has to read one small file.
-    let heard = lease.as_ref().filter(|lease| lease.heard.boot == now.boot_id).map(|lease| lease.heard.up);
+    let last_heartbeat = lease.as_ref().filter(|lease| lease.heard.boot == now.boot_id).map(|lease| lease.heard.up);
     let is_recent = |up| now.uptime.as_millis().saturating_sub(up) < SHORTEST.as_millis();
-    if heard.is_some_and(is_recent) && !mutated(Mutant::GuardByCalendar) {
+    if last_heartbeat.is_some_and(is_recent) && !mutated(Mutant::GuardByCalendar) {
         return Vec::new();
     }
     // Do not wait for the lock: if it is held, another process is already working on this node.
@@ -98,7 +98,7 @@ pub fn guard(places: &NodePaths) -> Vec<String> {
         let Some(due) = due_action(&run, silent) else { continue };
         let id = run.id.clone();
         lines.push(match act_on_run(places, run, silent, due) {
-            Ok(did) => format!("run {id}: no heartbeat from the Belay process for {silent}; {did}"),
+            Ok(summary) => format!("run {id}: no heartbeat from the Belay process for {silent}; {summary}"),
             Err(fault) => format!("run {id}: no heartbeat from the Belay process for {silent}, and {}", fault.message),
         });
     }
@@ -116,66 +116,67 @@ fn act_on_run(places: &NodePaths, run: NodeRun, silent: Span, due: Due) -> Resul
         return Err(failed("the run's journal does not specify which K3s installation it changes"));
     };
     let attempt = run.guard_tries + 1;
-    let mut alone = NodeRollback::take_over(places, run, target, Who::Guard)?;
+    let mut rollback = NodeRollback::take_over(places, run, target, Who::Guard)?;
     if attempt > TRIES {
         let why = format!("all {TRIES} attempts were interrupted");
-        return stand_down(&mut alone, why);
+        return give_up(&mut rollback, why);
     }
-    alone.record(NodeEvent::Guarded { attempt, silent, lease })?;
+    rollback.record(NodeEvent::Guarded { attempt, silent, lease })?;
     let done = match due {
-        Due::Cleanup => release_node(&mut alone),
-        Due::GoBack => go_back_and_start(&mut alone, silent, lease),
+        Due::Cleanup => release_node(&mut rollback),
+        Due::RollBack => roll_back_and_start(&mut rollback, silent, lease),
     };
     match done {
         Ok(did) => Ok(did),
         // Do not retry a failure that needs manual intervention.
-        Err(fault) if attempt == TRIES || fault.kind == FaultKind::Human => stand_down(&mut alone, fault.message),
+        Err(fault) if attempt == TRIES || fault.kind == FaultKind::Human => give_up(&mut rollback, fault.message),
         Err(fault) => Err(fault),
     }
 }
 
 /// Descriptions of what was restored and of the current state of K3s.
-type Done = (&'static str, &'static str);
+type RollbackSummary = (&'static str, &'static str);
 const IS_ACTIVE: &str = "is active";
 
-fn release_node(alone: &mut NodeRollback<'_>) -> Result<String, Fault> {
+fn release_node(rollback: &mut NodeRollback<'_>) -> Result<String, Fault> {
     let did = "K3s had not been stopped, so nothing was changed and the node was released";
     // This must precede the cleanup, which ends the run: nothing is written to the journal of a run that has ended.
-    alone.record(NodeEvent::GuardDone { did: did.into() })?;
-    alone.carry_out(Cleanup { keep_way_back: false }, Span::seconds(60))?;
+    rollback.record(NodeEvent::GuardDone { did: did.into() })?;
+    rollback.carry_out(Cleanup { keep_way_back: false }, Span::seconds(60))?;
     Ok(did.into())
 }
 
-fn go_back_and_start(alone: &mut NodeRollback<'_>, silent: Span, lease: Span) -> Result<String, Fault> {
-    if alone.run.seen_at_turn.is_none() {
+fn roll_back_and_start(rollback: &mut NodeRollback<'_>, silent: Span, lease: Span) -> Result<String, Fault> {
+    if !rollback.run.is_rolling_back() {
         let why = format!("the Belay process sent no heartbeat for {silent} (the lease is {lease})");
-        let class = alone.target.way_back;
-        alone.record(NodeEvent::Turned { seen: 0, class, why })?;
+        let class = rollback.target.way_back;
+        rollback.record(NodeEvent::Turned { seen: 0, class, why })?;
     }
-    let exchanged = alone.go_back();
+    let rollback_result = rollback.roll_back();
     // Only fall back to the rollback copy if the data may be the cause. If the data was verified and this undoes a manual rollback, the
     // version to start can read the data, but may have been unable to start before.
-    let target = &alone.target;
-    let may_be_about_data = !target.verifies_data || exchanged.is_ok() && target.old_version <= target.new_version;
-    let (did, state) = match exchanged.and_then(|did| Ok((did, start_and_wait(alone, lease)?))) {
-        Err(fault) if fault.kind != FaultKind::Human && alone.run.leaves_data() && may_be_about_data => {
-            fall_back_to_copy(alone, lease, fault)?
+    let target = &rollback.target;
+    let may_be_about_data =
+        !target.verifies_data || rollback_result.is_ok() && target.old_version <= target.new_version;
+    let (summary, state) = match rollback_result.and_then(|summary| Ok((summary, start_and_wait(rollback, lease)?))) {
+        Err(fault) if fault.kind != FaultKind::Human && rollback.run.leaves_data() && may_be_about_data => {
+            fall_back_to_copy(rollback, lease, fault)?
         }
         result => result?,
     };
     // The watchdog's own stop of K3s may have recorded more dependent units.
-    alone.reload_run()?;
-    catch_up_dependents(alone.places, &alone.run);
-    let did = format!("{did}: {} is installed again and K3s {state}", alone.target.old_version);
-    alone.record(NodeEvent::GuardDone { did: did.clone() })?;
-    Ok(did)
+    rollback.reload_run()?;
+    catch_up_dependents(rollback.places, &rollback.run);
+    let summary = format!("{summary}: {} is installed again and K3s {state}", rollback.target.old_version);
+    rollback.record(NodeEvent::GuardDone { did: summary.clone() })?;
+    Ok(summary)
 }
 
 /// Restores the rollback copy as well, because the old version does not start on the data that the new one wrote (ADR 0009).
-fn fall_back_to_copy(alone: &mut NodeRollback<'_>, lease: Span, fault: Fault) -> Result<Done, Fault> {
-    alone.turn_to_copy(fault)?;
-    let did = alone.go_back()?;
-    Ok((did, start_and_wait(alone, lease)?))
+fn fall_back_to_copy(rollback: &mut NodeRollback<'_>, lease: Span, fault: Fault) -> Result<RollbackSummary, Fault> {
+    rollback.switch_to_rollback_copy(fault)?;
+    let summary = rollback.roll_back()?;
+    Ok((summary, start_and_wait(rollback, lease)?))
 }
 
 /// Starts K3s and waits until it reports READY to systemd; without the API the node cannot check more. If K3s is already running, this
@@ -183,26 +184,26 @@ fn fall_back_to_copy(alone: &mut NodeRollback<'_>, lease: Span, fault: Fault) ->
 ///
 /// Does not wait if K3s needs other nodes to become ready, because they may be down for hours. K3s keeps retrying by itself, so there is
 /// nothing more to do here, and nothing has failed.
-fn start_and_wait(alone: &NodeRollback<'_>, within: Span) -> Result<&'static str, Fault> {
+fn start_and_wait(rollback: &NodeRollback<'_>, within: Span) -> Result<&'static str, Fault> {
     let begun = Instant::now();
     loop {
-        let unit = alone.unit()?;
+        let unit = rollback.unit()?;
         if unit.active_state == "active" {
             return Ok(IS_ACTIVE);
         }
-        if needs_others(&alone.target) {
+        if needs_others(&rollback.target) {
             // K3s that is still stopping starts again as soon as it is down.
             if unit.active_state != "activating" {
-                reset_failed(alone.places, &unit.name);
-                queue_k3s_start(alone.places, &alone.run, &unit.name)?;
+                reset_failed(rollback.places, &unit.name);
+                queue_k3s_start(rollback.places, &rollback.run, &unit.name)?;
             }
-            return Ok(match has_own_data(&alone.target) {
+            return Ok(match has_own_data(&rollback.target) {
                 true => "is starting; it will be ready once enough other servers are up",
                 false => "is starting; it will be ready once it reaches a server",
             });
         }
         if unit.is_down() {
-            alone.carry_out(Start, within)?;
+            rollback.carry_out(Start, within)?;
             return Ok(IS_ACTIVE);
         }
         if begun.elapsed() >= within.duration() {
@@ -215,13 +216,13 @@ fn start_and_wait(alone: &NodeRollback<'_>, within: Span) -> Result<&'static str
 
 /// Gives up and marks the run as needing manual intervention. Still starts K3s unless an exchange is half done: any running version is
 /// better than none.
-fn stand_down(alone: &mut NodeRollback<'_>, why: String) -> Result<String, Fault> {
-    alone.record(NodeEvent::StoodDown { why: format!("the rollback watchdog could not roll back: {why}") })?;
-    let up = !alone.unit()?.is_down();
-    if !up && !alone.is_marked() {
-        queue_k3s_start(alone.places, &alone.run, &alone.target.unit)?;
+fn give_up(rollback: &mut NodeRollback<'_>, why: String) -> Result<String, Fault> {
+    rollback.record(NodeEvent::StoodDown { why: format!("the rollback watchdog could not roll back: {why}") })?;
+    let is_running = !rollback.unit()?.is_down();
+    if !is_running && !rollback.is_marked() {
+        queue_k3s_start(rollback.places, &rollback.run, &rollback.target.unit)?;
     }
-    catch_up_dependents(alone.places, &alone.run);
-    timer::disarm(alone.places)?;
+    catch_up_dependents(rollback.places, &rollback.run);
+    timer::disarm(rollback.places)?;
     Err(failed(format!("the node needs manual intervention: {why}")))
 }

@@ -1,4 +1,7 @@
 //! `recover`: what the boot unit runs before K3s starts. It finishes a rollback that a power failure interrupted.
+//!
+//! The *marker file* keeps K3s from starting while its data or binary is being replaced. If a run's marker exists at boot, that replacement
+//! was interrupted.
 
 use std::time::Duration;
 
@@ -46,17 +49,17 @@ pub fn recover(places: &NodePaths) -> Vec<String> {
 
 fn finish_run(places: &NodePaths, run: NodeRun) -> Result<&'static str, Fault> {
     let Some(target) = run.target.clone() else { return Ok("nothing to finish") };
-    let marked = is_marked_by(std::path::Path::new(&target.data_dir), &run.id);
-    let begun_here = run.put_back_open() || marked;
-    if !begun_here && run.stood_down {
+    let has_marker = is_marked_by(std::path::Path::new(&target.data_dir), &run.id);
+    let has_begun_exchange = run.put_back_open() || has_marker;
+    if !has_begun_exchange && run.stood_down {
         return Ok("left unchanged: it needs manual intervention, then `belay resume`");
     }
-    if marked && run.is_held() {
+    if has_marker && run.is_held() {
         return Ok("K3s stays down while the rows of its database are being replaced; to continue, run: belay resume");
     }
     // This marker is from a restore whose intent was never journalled, or from an interrupted swap. Nothing is half
     // done, and only the marker would keep K3s down.
-    if marked && run.seen_at_turn.is_none() && !run.put_back_open() && run.restore_plan.is_none() {
+    if has_marker && !run.is_rolling_back() && !run.put_back_open() && run.restore_plan.is_none() {
         let marker = std::path::Path::new(&target.data_dir).join(belay_wire::MARKER);
         durable::remove(&marker).attempt(|| format!("{} could not be removed", marker.display()))?;
         return Ok(if run.swap_intended {
@@ -65,24 +68,24 @@ fn finish_run(places: &NodePaths, run: NodeRun) -> Result<&'static str, Fault> {
             "removed the marker file of a restore that never started; to continue, run: belay resume"
         });
     }
-    let restores = run.restore_open();
-    if !(run.seen_at_turn.is_some() || begun_here || restores) {
+    let is_restoring = run.restore_open();
+    if !(run.is_rolling_back() || has_begun_exchange || is_restoring) {
         return Ok(match run.lease {
             Some(_) => "left unchanged; run `belay resume`, or the rollback watchdog takes over when the lease expires",
             None => "left unchanged; to continue, run: belay resume",
         });
     }
-    let mut alone = NodeRollback::take_over(places, run, target, Who::BootUnit)?;
-    let done = if restores {
-        alone.finish_restore()?;
+    let mut rollback = NodeRollback::take_over(places, run, target, Who::BootUnit)?;
+    let summary = if is_restoring {
+        rollback.finish_restore()?;
         "restored; `belay resume` runs the health checks"
     } else {
-        alone.go_back()?
+        rollback.roll_back()?
     };
     // Only queues the start and does not wait for it: K3s' unit is ordered after this one. systemd merges this start
     // with the one that the boot has queued.
-    if alone.unit()?.is_down() {
-        queue_k3s_start(places, &alone.run, &alone.target.unit)?;
+    if rollback.unit()?.is_down() {
+        queue_k3s_start(places, &rollback.run, &rollback.target.unit)?;
     }
-    Ok(done)
+    Ok(summary)
 }

@@ -169,11 +169,11 @@ impl<'a> NodeRollback<'a> {
 
     /// Rolls back in the mode that was decided, but does not start K3s. Stops K3s only if there is something to exchange. Returns a
     /// description of what was done.
-    pub(crate) fn go_back(&mut self) -> Result<&'static str, Fault> {
+    pub(crate) fn roll_back(&mut self) -> Result<&'static str, Fault> {
         match self.exchange() {
             // `swap-back` has found that the old version must not start on this data.
             Err(fault) if fault.kind == FaultKind::Refused && self.target.verifies_data => {
-                self.turn_to_copy(fault)?;
+                self.switch_to_rollback_copy(fault)?;
                 self.exchange()
             }
             result => result,
@@ -181,7 +181,7 @@ impl<'a> NodeRollback<'a> {
     }
 
     /// Records that the rollback copy must be restored because of this fault. Returns the fault if that cannot help.
-    pub(crate) fn turn_to_copy(&mut self, fault: Fault) -> Result<(), Fault> {
+    pub(crate) fn switch_to_rollback_copy(&mut self, fault: Fault) -> Result<(), Fault> {
         self.reload_run()?;
         if self.run.fell_back_to_copy() || self.run.kept.is_none() {
             return Err(fault);
@@ -216,8 +216,8 @@ impl<'a> NodeRollback<'a> {
             }
         };
         // Once restoring the rollback copy has started, it is always completed.
-        let puts_back = run.put_back_open() || self.is_marked() || run.put_back.is_none() && needs_copy()?;
-        if puts_back {
+        let restores_copy = run.put_back_open() || self.is_marked() || run.put_back.is_none() && needs_copy()?;
+        if restores_copy {
             self.stop()?;
             let put_back = self.carry_out(PutBack { seen }, stop_deadline);
             if put_back.is_err() {
@@ -231,7 +231,7 @@ impl<'a> NodeRollback<'a> {
             }
             self.carry_out(SwapBack, stop_deadline)?;
         }
-        Ok(match (puts_back, run.put_back.is_some()) {
+        Ok(match (restores_copy, run.put_back.is_some()) {
             (true, _) => "restored the rollback copy",
             (false, true) => "the rollback copy was already restored",
             (false, false) => "rolled back the binary",

@@ -1,3 +1,5 @@
+//! Compares the CAs and keys on disk with the encrypted copy in the datastore (the bootstrap data), as K3s does when it starts.
+
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -36,7 +38,7 @@ pub(crate) fn shared_files() -> impl Iterator<Item = &'static str> {
 }
 
 /// The clock skew, in seconds, that K3s tolerates before it considers a file newer (`systemTimeSkew`).
-const FORGIVEN: i64 = 3;
+const TOLERATED_SKEW: i64 = 3;
 
 /// Predicts how the next start treats the rows under [`super::PREFIX`] (K3s `pkg/cluster`, storage.go and bootstrap.go).
 ///
@@ -66,14 +68,14 @@ pub(crate) fn facts(
     if sealed.is_empty() {
         return Ok(BootstrapFacts { token: TokenFit::Fits, differing: None });
     }
-    let Some(kept) = open(passphrase, sealed) else {
+    let Some(plaintext) = open(passphrase, sealed) else {
         return Ok(BootstrapFacts { token: TokenFit::Other, differing: None });
     };
     let encrypts = config.last("secrets-encryption") == Some("true");
     let differing = if kind.stored_as() == DatastoreKind::Sqlite && is_written_anew(server) {
         Some(Vec::new())
     } else {
-        serde_json::from_slice(&kept).ok().map(|kept| differing(server, &kept, encrypts))
+        serde_json::from_slice(&plaintext).ok().map(|plaintext| differing(server, &plaintext, encrypts))
     };
     Ok(BootstrapFacts { token: TokenFit::Fits, differing })
 }
@@ -85,29 +87,32 @@ fn is_written_anew(server: &Path) -> bool {
         .any(|dir| fs::read_dir(server.join(dir)).map_or(true, |mut dir| dir.next().is_none()))
 }
 
-fn differing(server: &Path, kept: &Json, encrypts: bool) -> Vec<DifferingFile> {
+fn differing(server: &Path, stored: &Json, encrypts: bool) -> Vec<DifferingFile> {
     let known = FILES.iter().filter(|(name, _)| encrypts || !name.starts_with("Encryption"));
     let differing = known.filter_map(|(name, file)| {
         // Before 1.22, only the content was stored, without a timestamp. Such an entry counts as older than any file on disk.
-        let kept = kept.get(name)?;
-        let (content, written) = match kept.as_str() {
+        let stored = stored.get(name)?;
+        let (content, stored_at) = match stored.as_str() {
             Some(content) => (content, None),
-            None => (kept.get("Content")?.as_str()?, kept.get("Timestamp").and_then(Json::as_str).and_then(unix)),
+            None => (
+                stored.get("Content")?.as_str()?,
+                stored.get("Timestamp").and_then(Json::as_str).and_then(parse_unix_time),
+            ),
         };
         let path = server.join(file);
         // K3s recreates a missing file at startup.
-        let here = fs::read(&path).ok()?;
-        if STANDARD.decode(content).ok()? == here {
+        let on_disk = fs::read(&path).ok()?;
+        if STANDARD.decode(content).ok()? == on_disk {
             return None;
         }
-        let newer = fs::metadata(&path).ok()?.mtime().saturating_sub(written.unwrap_or(0)) >= FORGIVEN;
+        let newer = fs::metadata(&path).ok()?.mtime().saturating_sub(stored_at.unwrap_or(0)) >= TOLERATED_SKEW;
         Some(DifferingFile { file: (*file).to_owned(), newer })
     });
     differing.collect()
 }
 
 /// Converts a timestamp in Go's JSON format, such as `2026-11-23T17:13:08.123456789+01:00`, to Unix time in seconds.
-fn unix(text: &str) -> Option<i64> {
+fn parse_unix_time(text: &str) -> Option<i64> {
     let (date, time) = text.split_once('T')?;
     let numbers = |text: &str, by: char| -> Option<[i64; 3]> {
         let numbers: Option<Vec<i64>> = text.split(by).map(|word| word.parse::<u32>().ok().map(i64::from)).collect();
@@ -137,19 +142,19 @@ fn unix(text: &str) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
-    use super::unix;
+    use super::parse_unix_time;
 
     #[test]
     fn times_are_read_as_go_writes_them() {
-        assert_eq!(unix("1970-01-01T00:00:00Z"), Some(0));
-        assert_eq!(unix("2026-11-23T17:13:08.123456789Z"), Some(1_795_453_988));
-        assert_eq!(unix("2026-11-23T18:13:08+01:00"), Some(1_795_453_988));
-        assert_eq!(unix("2026-11-23T16:43:08.5-00:30"), Some(1_795_453_988));
-        assert_eq!(unix("2024-02-29T00:00:00Z"), Some(1_709_164_800));
-        assert_eq!(unix("2000-03-01T00:00:00Z"), Some(951_868_800));
-        assert_eq!(unix("0001-01-01T00:00:00Z"), Some(-62_135_596_800));
+        assert_eq!(parse_unix_time("1970-01-01T00:00:00Z"), Some(0));
+        assert_eq!(parse_unix_time("2026-11-23T17:13:08.123456789Z"), Some(1_795_453_988));
+        assert_eq!(parse_unix_time("2026-11-23T18:13:08+01:00"), Some(1_795_453_988));
+        assert_eq!(parse_unix_time("2026-11-23T16:43:08.5-00:30"), Some(1_795_453_988));
+        assert_eq!(parse_unix_time("2024-02-29T00:00:00Z"), Some(1_709_164_800));
+        assert_eq!(parse_unix_time("2000-03-01T00:00:00Z"), Some(951_868_800));
+        assert_eq!(parse_unix_time("0001-01-01T00:00:00Z"), Some(-62_135_596_800));
         assert!(
-            unix("9999-12-4294967295T4294967295:4294967295:4294967295+99:99").is_some(),
+            parse_unix_time("9999-12-4294967295T4294967295:4294967295:4294967295+99:99").is_some(),
             "no number of them overflows"
         );
         for none in [
@@ -162,7 +167,7 @@ mod tests {
             "2026-11-23T1é:00",
             "2026-11-23T99999999999:00:00Z",
         ] {
-            assert_eq!(unix(none), None, "{none}");
+            assert_eq!(parse_unix_time(none), None, "{none}");
         }
     }
 }

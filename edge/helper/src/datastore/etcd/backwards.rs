@@ -1,3 +1,5 @@
+//! Reads the live keys of etcd in one pass, by walking its B+ tree from the newest revision to the oldest.
+
 use belay_objects::{Message, Newest, Value};
 
 use super::be_u64;
@@ -12,8 +14,8 @@ pub(super) fn each_live(bolt: &Bolt, keys: &Bucket, each: &mut dyn FnMut(&[u8], 
     let mut newest = Newest::default();
     let mut walk = Walk { bolt, left: bolt.meta.pages, last: Vec::new(), spare: Vec::new(), ahead: Vec::new() };
     let first = bolt.first_page(keys)?;
-    walk.page(&first, 0, &mut |place, record| {
-        if be_u64(place, 0).is_none() || be_u64(place, 9).is_none() {
+    walk.page(&first, 0, &mut |revision_key, record| {
+        if be_u64(revision_key, 0).is_none() || be_u64(revision_key, 9).is_none() {
             return;
         }
         let (mut key, mut value) = (&b""[..], &b""[..]);
@@ -25,7 +27,7 @@ pub(super) fn each_live(bolt: &Bolt, keys: &Bucket, each: &mut dyn FnMut(&[u8], 
             }
         }
         // etcdutl raises the revision by writing a record without a key.
-        if !key.is_empty() && newest.is_first(key) && place.get(17) != Some(&b't') {
+        if !key.is_empty() && newest.is_first(key) && revision_key.get(17) != Some(&b't') {
             each(key, value);
         }
     })
@@ -83,27 +85,27 @@ impl Walk<'_> {
     /// Returns page `id`, the child of `parent` at `index`. Also reads ahead the preceding children that directly precede it in the file.
     fn child(&mut self, parent: &Page, index: usize, id: u64, depth: usize) -> Result<Page, BoltError> {
         let size = self.bolt.meta.page_size;
-        let room = std::mem::take(&mut self.spare);
+        let buffer = std::mem::take(&mut self.spare);
         if self.ahead.len() <= depth {
             self.ahead.resize_with(depth + 1, Ahead::default);
         }
-        let Some(ahead) = self.ahead.get_mut(depth) else { return self.bolt.page_into(id, room) };
+        let Some(ahead) = self.ahead.get_mut(depth) else { return self.bolt.page_into(id, buffer) };
         let mut begin = id.checked_sub(ahead.first).and_then(|pages| usize::try_from(pages.checked_mul(size)?).ok());
         if begin.is_none_or(|begin| begin >= ahead.length) {
-            let lies_before = |back: &u64| {
+            let is_adjacent = |back: &u64| {
                 let child = usize::try_from(*back).ok().and_then(|back| parent.part(index.checked_sub(back)?));
                 matches!(child, Some(Part::Child(child)) if child.checked_add(*back) == Some(id))
             };
-            let run = (1..AT_ONCE).take_while(lies_before).count() as u64;
-            if run == 0 {
-                return self.bolt.page_into(id, room);
+            let preceding_pages = (1..AT_ONCE).take_while(is_adjacent).count() as u64;
+            if preceding_pages == 0 {
+                return self.bolt.page_into(id, buffer);
             }
-            ahead.first = id - run;
-            ahead.length = self.bolt.run(ahead.first, run + 1, &mut ahead.bytes)?;
-            begin = usize::try_from(run * size).ok();
+            ahead.first = id - preceding_pages;
+            ahead.length = self.bolt.run(ahead.first, preceding_pages + 1, &mut ahead.bytes)?;
+            begin = usize::try_from(preceding_pages * size).ok();
         }
         let bytes = begin.and_then(|begin| ahead.bytes.get(begin..begin + usize::try_from(size).ok()?));
-        let mut content = room;
+        let mut content = buffer;
         content.clear();
         content.extend_from_slice(bytes.unwrap_or_default());
         self.bolt.whole(id, content)

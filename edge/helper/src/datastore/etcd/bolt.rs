@@ -1,3 +1,6 @@
+//! Reads a file of bbolt, the database in which etcd stores its data. The file consists of pages, which form one B+ tree per *bucket*
+//! (table).
+
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
@@ -151,15 +154,15 @@ impl Bolt {
         self.page_into(id, Vec::new())
     }
 
-    /// Reads page `id`, reusing `room` as the buffer.
-    pub(super) fn page_into(&self, id: u64, mut room: Vec<u8>) -> Result<Page, BoltError> {
-        let length = self.run(id, 1, &mut room)?;
-        room.truncate(length);
-        self.whole(id, room)
+    /// Reads page `id`, reusing `buffer`.
+    pub(super) fn page_into(&self, id: u64, mut buffer: Vec<u8>) -> Result<Page, BoltError> {
+        let length = self.run(id, 1, &mut buffer)?;
+        buffer.truncate(length);
+        self.whole(id, buffer)
     }
 
-    /// Reads `count` consecutive pages into the start of `room`, and returns their length in bytes.
-    pub(super) fn run(&self, first: u64, count: u64, room: &mut Vec<u8>) -> Result<usize, BoltError> {
+    /// Reads `count` consecutive pages into the start of `buffer`, and returns their length in bytes.
+    pub(super) fn run(&self, first: u64, count: u64, buffer: &mut Vec<u8>) -> Result<usize, BoltError> {
         let size = self.meta.page_size;
         if first < 2 || first.saturating_add(count) > self.meta.pages {
             return Err(self.damaged(first, "is not one of the pages in use"));
@@ -170,10 +173,10 @@ impl Bolt {
         }
         let length = usize::try_from(bytes).unwrap_or(0);
         // The existing content is overwritten, so only the added part needs to be initialized.
-        if room.len() < length {
-            room.resize(length, 0);
+        if buffer.len() < length {
+            buffer.resize(length, 0);
         }
-        self.read(room.get_mut(..length).unwrap_or_default(), at)?;
+        self.read(buffer.get_mut(..length).unwrap_or_default(), at)?;
         Ok(length)
     }
 

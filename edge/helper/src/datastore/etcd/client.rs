@@ -11,7 +11,7 @@ use serde_json::{Value as Json, json};
 
 use super::members::Content;
 use crate::datastore::bootstrap::PREFIX;
-use crate::files::command::run_well;
+use crate::files::command::run_checked;
 use crate::files::node_paths::NodePaths;
 use crate::files::yaml::leaves;
 
@@ -36,7 +36,7 @@ pub(crate) fn ask_content(places: &NodePaths, server: &Path) -> Result<Content, 
     let after_prefix = format!("{}0", PREFIX.trim_end_matches('/'));
     let ranges = [range(PREFIX, &after_prefix, false), range("\0", "\0", true), range("compact_rev_key", "", true)];
     curl.args(["--data", &json!({ "success": ranges }).to_string(), "--url", &format!("{url}/v3/kv/txn")]);
-    let answer = run_well(&mut curl, WITHIN).map_err(|error| error.to_string())?;
+    let answer = run_checked(&mut curl, WITHIN).map_err(|error| error.to_string())?;
     content_in(&answer.stdout).ok_or_else(|| format!("{url} did not return an etcd response"))
 }
 

@@ -50,11 +50,11 @@ pub(super) fn set(path: &Path, bucket: &[u8], entries: &[(&[u8], Option<Vec<u8>>
     let sequence = entry.value.get(8..16).unwrap_or(&[0; 8]).to_vec();
     entry.value = match inner {
         Bucket::Inline(_) => [vec![0; 8], sequence, content].concat(),
-        Bucket::Tree(_) => [new.place(content).to_le_bytes().to_vec(), sequence].concat(),
+        Bucket::Tree(_) => [new.append(content).to_le_bytes().to_vec(), sequence].concat(),
     };
-    let mut child = new.place(Page::of_leaves(&leaves).ok_or_else(too_large)?);
+    let mut child = new.append(Page::of_leaves(&leaves).ok_or_else(too_large)?);
     for (branch, index) in branches.iter().rev() {
-        child = new.place(branch.with_child(*index, child).ok_or_else(too_large)?);
+        child = new.append(branch.with_child(*index, child).ok_or_else(too_large)?);
     }
     let txid = bolt.meta.txid.checked_add(1).ok_or_else(too_large)?;
     let meta = Meta { root: child, pages: new.next, txid, ..bolt.meta };
@@ -77,13 +77,13 @@ struct Pages {
 
 impl Pages {
     /// Assigns an ID and a length to a page, and returns the ID.
-    fn place(&mut self, mut bytes: Vec<u8>) -> u64 {
+    fn append(&mut self, mut bytes: Vec<u8>) -> u64 {
         let id = self.next;
         let count = (bytes.len() as u64).div_ceil(self.size);
         bytes.resize(usize::try_from(count * self.size).unwrap_or(bytes.len()), 0);
         let overflow = u32::try_from(count.saturating_sub(1)).unwrap_or(0);
-        for (place, with) in [(0..8, id.to_le_bytes().to_vec()), (12..16, overflow.to_le_bytes().to_vec())] {
-            if let Some(header) = bytes.get_mut(place) {
+        for (range, with) in [(0..8, id.to_le_bytes().to_vec()), (12..16, overflow.to_le_bytes().to_vec())] {
+            if let Some(header) = bytes.get_mut(range) {
                 header.copy_from_slice(&with);
             }
         }

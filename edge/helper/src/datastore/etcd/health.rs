@@ -1,3 +1,5 @@
+//! Reads the health and the metrics of the local etcd over HTTP.
+
 use std::io::{Read as _, Write as _};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::time::Duration;
@@ -17,8 +19,8 @@ pub(super) fn healthy() -> Option<bool> {
 }
 
 fn says_healthy(answer: &str) -> Option<bool> {
-    let told: serde_json::Value = serde_json::from_slice(answer.trim().as_bytes()).ok()?;
-    Some(told.get("health").and_then(serde_json::Value::as_str) == Some("true"))
+    let response: serde_json::Value = serde_json::from_slice(answer.trim().as_bytes()).ok()?;
+    Some(response.get("health").and_then(serde_json::Value::as_str) == Some("true"))
 }
 
 /// etcd's metrics, in the Prometheus text format.
@@ -50,7 +52,7 @@ impl Metrics {
 
     /// Estimates a quantile of a histogram: the upper bound of the first bucket that covers the fraction `part` of all observations, or of
     /// the last finite bucket if none does. `None` if the histogram is empty.
-    pub(super) fn within(&self, name: &str, part: f64) -> Option<Span> {
+    pub(super) fn quantile(&self, name: &str, part: f64) -> Option<Span> {
         let counted = self.value(&format!("{name}_count")).filter(|count| *count > 0.0)?;
         let bucket = format!("{name}_bucket");
         let ends = samples(&self.0).filter(|it| it.name == bucket).filter_map(|it| Some((it.bound()?, it.value)));
@@ -108,12 +110,12 @@ mod tests {
         let name = "etcd_disk_wal_fsync_duration_seconds";
         let lines = "_bucket{le=\"0.001\"} 90\n_bucket{le=\"0.016\"} 98\n_bucket{le=\"0.032\"} 99\n_bucket{le=\"+Inf\"} 100\n_sum 9.5\n_count 100\n";
         let told = Metrics::of(&lines.lines().map(|line| format!("{name}{line}\n")).collect::<String>());
-        let within = |part| told.within(name, part).map(Span::as_millis);
+        let quantile = |part| told.quantile(name, part).map(Span::as_millis);
         assert_eq!(
-            [within(0.5), within(0.9), within(0.98), within(0.99), within(1.0)],
+            [quantile(0.5), quantile(0.9), quantile(0.98), quantile(0.99), quantile(1.0)],
             [Some(1), Some(1), Some(16), Some(32), Some(32)]
         );
-        assert_eq!(Metrics::of(&format!("{name}_bucket{{le=\"1\"}} 0\n{name}_count 0\n")).within(name, 0.99), None);
-        assert_eq!(Metrics::of("").within(name, 0.99), None);
+        assert_eq!(Metrics::of(&format!("{name}_bucket{{le=\"1\"}} 0\n{name}_count 0\n")).quantile(name, 0.99), None);
+        assert_eq!(Metrics::of("").quantile(name, 0.99), None);
     }
 }

@@ -1,3 +1,6 @@
+//! Reads the members, alarms and content of etcd from its database file. etcd may be running, so a read is repeated if a write overlapped
+//! it.
+
 use std::fs;
 use std::path::Path;
 
@@ -13,39 +16,39 @@ use crate::datastore::bootstrap;
 /// Members and alarms take only a few pages, which can be read between two transactions of a busy etcd.
 const TRIES: usize = 50;
 /// Reading all pages takes longer than that, so more attempts would only add load.
-const TRIES_OF_ALL: usize = 3;
+const FULL_READ_TRIES: usize = 3;
 /// Larger databases are not read completely for facts; `prove-backup` reads the snapshot instead.
-const READ_FOR_FACTS: u64 = 256 * 1024 * 1024;
+const MAX_FULL_READ_BYTES: u64 = 256 * 1024 * 1024;
 
 /// Reads the members and the state of etcd from the files under `server`, and from its health endpoint if it is running.
 ///
 /// # Errors
 /// When the database cannot be read.
-pub(crate) fn observed(server: &Path) -> Result<EtcdFacts, StoreError> {
+pub(crate) fn basic_facts(server: &Path) -> Result<EtcdFacts, StoreError> {
     let path = server.join(DATABASE);
-    let mut facts = between_writes(&path, TRIES, stored)?;
+    let mut facts = between_writes(&path, TRIES, facts_in_database)?;
     facts.cluster = identity(&server.join(LOG)).map(|(cluster, _)| format!("{cluster:x}"));
     facts.healthy = healthy();
     Ok(facts)
 }
 
-/// Like [`observed`], but adds versions and sizes from the metrics.
+/// Like [`basic_facts`], but adds versions and sizes from the metrics.
 ///
 /// # Errors
 /// When the database cannot be read.
 pub(crate) fn facts(server: &Path) -> Result<EtcdFacts, StoreError> {
-    let mut facts = observed(server)?;
-    if let Some(told) = metrics() {
-        facts.server = told.label("etcd_server_version", "server_version");
-        let is = |name| told.value(name).map(|value| value > 0.0);
-        facts.leader = is("etcd_server_has_leader");
-        facts.leads = is("etcd_server_is_leader");
-        facts.learns = is("etcd_server_is_learner");
-        facts.applied = told.value("etcd_server_proposals_applied_total").map(|value| value as u64);
-        let bytes = |name| told.value(name).map(|value| value as u64);
+    let mut facts = basic_facts(server)?;
+    if let Some(etcd_metrics) = metrics() {
+        facts.server = etcd_metrics.label("etcd_server_version", "server_version");
+        let flag = |name| etcd_metrics.value(name).map(|value| value > 0.0);
+        facts.leader = flag("etcd_server_has_leader");
+        facts.leads = flag("etcd_server_is_leader");
+        facts.learns = flag("etcd_server_is_learner");
+        facts.applied = etcd_metrics.value("etcd_server_proposals_applied_total").map(|value| value as u64);
+        let bytes = |name| etcd_metrics.value(name).map(|value| value as u64);
         facts.quota = bytes("etcd_server_quota_backend_bytes").filter(|quota| *quota > 0);
         facts.in_use = bytes("etcd_mvcc_db_total_size_in_use_in_bytes");
-        facts.sync_99 = told.within("etcd_disk_wal_fsync_duration_seconds", 0.99);
+        facts.sync_99 = etcd_metrics.quantile("etcd_disk_wal_fsync_duration_seconds", 0.99);
     }
     Ok(facts)
 }
@@ -66,12 +69,12 @@ pub(crate) struct Content {
 /// When it cannot be read.
 pub(crate) fn content(server: &Path) -> Result<Option<Content>, StoreError> {
     let path = server.join(DATABASE);
-    if fs::metadata(&path).is_ok_and(|meta| meta.len() > READ_FOR_FACTS) {
+    if fs::metadata(&path).is_ok_and(|meta| meta.len() > MAX_FULL_READ_BYTES) {
         return Ok(None);
     }
-    let content = between_writes(&path, TRIES_OF_ALL, |store| {
+    let content = between_writes(&path, FULL_READ_TRIES, |store| {
         let integrity = match store.check() {
-            Ok(said) => said,
+            Ok(verdict) => verdict,
             // A page that was overwritten during the read also looks damaged. In that case, the whole read is retried.
             Err(StoreError::Bolt(error @ BoltError::Damaged { .. })) => error.to_string(),
             Err(error) => return Err(error),
@@ -91,23 +94,24 @@ pub(super) fn between_writes<T>(
     tries: usize,
     read: impl Fn(&Store) -> Result<T, StoreError>,
 ) -> Result<T, StoreError> {
-    let mut last = None;
+    let mut last_error = None;
     for _ in 0..tries {
-        let seen = Store::open(path).and_then(|store| {
-            let seen = read(&store);
-            // A page that etcd has reused looks like damage.
+        let attempt = Store::open(path).and_then(|store| {
+            let result = read(&store);
+            // Check for a concurrent write first: a page that etcd has reused looks like damage.
             store.bolt().unchanged()?;
-            seen
+            result
         });
-        match seen {
-            Ok(seen) => return Ok(seen),
-            Err(error) => last = Some(error),
+        match attempt {
+            Ok(value) => return Ok(value),
+            Err(error) => last_error = Some(error),
         }
     }
-    Err(last.unwrap_or(StoreError::Foreign { path: path.into(), why: "it was not read" }))
+    Err(last_error.unwrap_or(StoreError::Foreign { path: path.into(), why: "it was not read" }))
 }
 
-pub(crate) fn stored(store: &Store) -> Result<EtcdFacts, StoreError> {
+/// The facts that the database itself holds: versions, members and alarms. All other fields are `None`.
+pub(crate) fn facts_in_database(store: &Store) -> Result<EtcdFacts, StoreError> {
     let bolt = store.bolt();
     let mut facts = EtcdFacts {
         cluster: None,
@@ -167,9 +171,14 @@ impl Member {
 }
 
 fn member(id: &[u8], json: &[u8]) -> EtcdMember {
-    let written: Member = serde_json::from_slice(json).unwrap_or_default();
-    let address = written.address();
-    EtcdMember { id: String::from_utf8_lossy(id).into_owned(), name: written.name, learner: written.learner, address }
+    let stored_member: Member = serde_json::from_slice(json).unwrap_or_default();
+    let address = stored_member.address();
+    EtcdMember {
+        id: String::from_utf8_lossy(id).into_owned(),
+        name: stored_member.name,
+        learner: stored_member.learner,
+        address,
+    }
 }
 
 /// The IDs of the cluster and of the local member. The cluster ID is stored only in the log.
@@ -181,6 +190,7 @@ pub(super) fn identity(log: &Path) -> Option<(u64, u64)> {
     wal::identity(&content)
 }
 
+/// The first 64 KiB of a file.
 fn start_of(path: &Path) -> Option<Vec<u8>> {
     use std::io::Read as _;
     let mut content = Vec::new();

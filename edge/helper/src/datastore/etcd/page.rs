@@ -1,3 +1,5 @@
+//! Parses and encodes single pages of bbolt, the database in which etcd stores its data.
+
 use super::{le_u16, le_u32, le_u64};
 
 pub(super) const PAGE_HEADER: usize = 16;

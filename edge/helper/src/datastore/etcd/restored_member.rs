@@ -62,27 +62,29 @@ impl RestoredMember {
     /// If the snapshot cannot be read, or its members do not match the servers that are being restored.
     pub(crate) fn of(snapshot: &Path, live: &Path, founders: Option<Founders<'_>>) -> Result<Self, StoreError> {
         let refused = |why| StoreError::Member { path: snapshot.into(), why };
-        let (stay, dropped): (Vec<Stored>, Vec<Stored>) =
+        let (participants, dropped): (Vec<Stored>, Vec<Stored>) =
             stored_members(snapshot)?.into_iter().partition(|stored| takes_part(&stored.member, founders));
-        let own = match founders {
-            None if stay.len() != 1 => {
-                return Err(refused(format!("it is from a cluster with {} members, not one", stay.len())));
+        let local_member = match founders {
+            None if participants.len() != 1 => {
+                return Err(refused(format!("it is from a cluster with {} members, not one", participants.len())));
             }
-            None => stay.first(),
+            None => participants.first(),
             Some(Founders { together, .. }) => {
-                let is_there = |name: &&String| stay.iter().any(|stored| node_of(&stored.member) == name.as_str());
-                if let Some(missing) = together.servers.iter().find(|name| !is_there(name)) {
+                let is_participant =
+                    |name: &&String| participants.iter().any(|stored| node_of(&stored.member) == name.as_str());
+                if let Some(missing) = together.servers.iter().find(|name| !is_participant(name)) {
                     return Err(refused(format!("{missing} was not yet a member of its cluster")));
                 }
-                stay.iter().find(|stored| node_of(&stored.member) == together.own)
+                participants.iter().find(|stored| node_of(&stored.member) == together.own)
             }
         };
-        let own = own.ok_or_else(|| refused("this server is not part of the restore".to_owned()))?;
-        if let Some(Stored { member, .. }) = stay.iter().find(|stored| stored.member.learner) {
+        let local_member = local_member.ok_or_else(|| refused("this server is not part of the restore".to_owned()))?;
+        if let Some(Stored { member, .. }) = participants.iter().find(|stored| stored.member.learner) {
             return Err(refused(format!("its member {} is a learner", member.name)));
         }
-        let (node, name) = (own.member.id, own.member.name.clone());
-        let members: Vec<(u64, Vec<u8>)> = stay.into_iter().map(|stored| (stored.member.id, stored.json)).collect();
+        let (node, name) = (local_member.member.id, local_member.member.name.clone());
+        let members: Vec<(u64, Vec<u8>)> =
+            participants.into_iter().map(|stored| (stored.member.id, stored.json)).collect();
         let cluster = match founders {
             Some(founders) => new_cluster(founders.run, &members),
             None => {

@@ -1,3 +1,5 @@
+//! Writes the first segment (file) of etcd's write-ahead log, for a member that is restored from a snapshot.
+
 use super::message::{written_bytes, written_number};
 use super::wal::{CRC, ENTRY, METADATA, SNAPSHOT, STATE};
 

@@ -17,18 +17,18 @@ use sha2::{Digest as _, Sha256};
 use super::DATABASE;
 use super::store::{Store, StoreError};
 use crate::facts::discovery::Installation;
-use crate::files::command::run_well;
+use crate::files::command::run_checked;
 use crate::files::fault::{Attempt as _, failed};
 use crate::files::tree_copy::copy_file;
 
 pub(super) const TRAILER: u64 = 32;
-const FORGET: Duration = Duration::from_secs(20);
+const DELETE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The default server address of the K3s command. Older versions have no option to change it.
-const USUAL: &str = "127.0.0.1:6443";
+const DEFAULT_ADDRESS: &str = "127.0.0.1:6443";
 /// The interval between checks for the snapshot file.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The K3s command times out after two minutes, but the server continues to take the snapshot (`pkg/cli/etcdsnapshot`).
-const GIVES_UP: Duration = Duration::from_secs(110);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(110);
 const SYNC_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Where K3s may write a snapshot that Belay requests.
@@ -63,7 +63,7 @@ pub(crate) fn save(
     to: &Path,
     within: Duration,
 ) -> Result<(), Fault> {
-    save_with(k3s, address, run, to, (within, GIVES_UP))
+    save_with(k3s, address, run, to, (within, COMMAND_TIMEOUT))
 }
 
 /// Like `save`, with the timeout of the K3s command as a parameter.
@@ -72,36 +72,36 @@ fn save_with(
     address: &str,
     run: &str,
     to: &Path,
-    (within, gives_up): (Duration, Duration),
+    (within, command_timeout): (Duration, Duration),
 ) -> Result<(), Fault> {
     let (data_dir, dir) = (&dirs.data_dir, dirs.requested());
     let name = format!("belay-{run}");
-    let before = named(dirs, &name);
-    let ask = |arguments: &[&str], within| {
+    let old_snapshots = named(dirs, &name);
+    let run_k3s = |arguments: &[&str], within| {
         let mut command = Command::new(binary);
         command.args(["etcd-snapshot"]).args(arguments).args(["--etcd-s3=false"]);
         command.arg(format!("--etcd-snapshot-dir={}", dir.display())).env("K3S_DATA_DIR", data_dir);
-        if address != USUAL {
+        if address != DEFAULT_ADDRESS {
             command.arg(format!("--etcd-server=https://{address}"));
         }
-        run_well(&mut command, within)
+        run_checked(&mut command, within)
     };
-    let made = || named(dirs, &name).into_iter().find(|path| !before.contains(path));
-    let asked = Instant::now();
+    let new_snapshot = || named(dirs, &name).into_iter().find(|path| !old_snapshots.contains(path));
+    let started_at = Instant::now();
     let saved = with_early_syncs(dirs, &name, || {
-        let saved = ask(&["save", "--name", &name, "--etcd-snapshot-compress=false"], within);
-        if saved.is_err() && asked.elapsed() >= gives_up {
-            while made().is_none() && asked.elapsed() < within {
-                thread::sleep(LOOK);
+        let saved = run_k3s(&["save", "--name", &name, "--etcd-snapshot-compress=false"], within);
+        if saved.is_err() && started_at.elapsed() >= command_timeout {
+            while new_snapshot().is_none() && started_at.elapsed() < within {
+                thread::sleep(POLL_INTERVAL);
             }
         }
         saved
     });
-    let made = made();
-    if made.is_none() {
+    let new_snapshot = new_snapshot();
+    if new_snapshot.is_none() {
         saved.attempt(|| "the datastore could not be backed up (`k3s etcd-snapshot save`)")?;
     }
-    let made = made.ok_or_else(|| {
+    let new_snapshot = new_snapshot.ok_or_else(|| {
         // K3s reports success even if it could not write the snapshot (`pkg/etcd/snapshot.go`). The reason is only in its log.
         failed(format!(
             "`k3s etcd-snapshot save` wrote no snapshot to {}; check the free disk space and the K3s log",
@@ -109,14 +109,14 @@ fn save_with(
         ))
     })?;
     // Copying competes with etcd for the disk, so copy only if a hard link fails, as it does across file systems.
-    fs::hard_link(&made, to)
-        .or_else(|_| copy_file(&made, to))
-        .attempt(|| format!("the snapshot {} could not be copied", made.display()))?;
+    fs::hard_link(&new_snapshot, to)
+        .or_else(|_| copy_file(&new_snapshot, to))
+        .attempt(|| format!("the snapshot {} could not be copied", new_snapshot.display()))?;
     // From here on, only the stored copy matters. K3s keeps an object for each snapshot, so ask K3s to delete it. If that fails, the only
     // consequence is a leftover file.
     for path in named(dirs, &name) {
         let file = path.file_name().unwrap_or_default().to_string_lossy();
-        let _ = ask(&["delete", &file], within.min(FORGET));
+        let _ = run_k3s(&["delete", &file], within.min(DELETE_TIMEOUT));
         let _ = fs::remove_file(&path);
     }
     let synced = File::open(to).and_then(|file| file.sync_all()).and_then(|()| durable::sync_parent(to));
@@ -238,7 +238,7 @@ mod tests {
         fs::write(&binary, format!("{start}\n{script}\n")).unwrap();
         fs::set_permissions(&binary, fs::Permissions::from_mode(0o755)).unwrap();
         let dirs = SnapshotDirs { data_dir: dir.to_owned(), enforced: Some(dir.join("own")) };
-        save((&binary, &dirs), USUAL, "r1", to, Duration::from_secs(30)).unwrap();
+        save((&binary, &dirs), DEFAULT_ADDRESS, "r1", to, Duration::from_secs(30)).unwrap();
         assert_eq!(fs::read_to_string(to).unwrap(), "whole\n");
         assert_eq!(fs::read_dir(snapshots).unwrap().count(), 0);
     }
@@ -289,7 +289,7 @@ mod tests {
         fs::write(&binary, script).unwrap();
         fs::set_permissions(&binary, fs::Permissions::from_mode(0o755)).unwrap();
         let patience = (Duration::from_secs(60), Duration::ZERO);
-        save_with((&binary, &SnapshotDirs { data_dir, enforced: None }), USUAL, "r1", &to, patience).unwrap();
+        save_with((&binary, &SnapshotDirs { data_dir, enforced: None }), DEFAULT_ADDRESS, "r1", &to, patience).unwrap();
         assert_eq!(fs::read_to_string(to).unwrap(), "whole\n");
     }
 }

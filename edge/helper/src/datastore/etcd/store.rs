@@ -1,3 +1,6 @@
+//! Reads etcd's keys and revisions from its files. The key of a database record is a revision: eight bytes, `_`, eight bytes for the
+//! position within that revision, and `t` if the record is a deletion. Its value is the protobuf message `mvccpb.KeyValue`.
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -166,7 +169,7 @@ impl Store {
     /// # Errors
     /// If it cannot be read completely.
     pub fn keys(&self) -> Result<u64, StoreError> {
-        Ok(self.replayed()?.0.iter().filter(|(key, latest)| latest.live && !is_own(key)).count() as u64)
+        Ok(self.replayed()?.0.iter().filter(|(key, latest)| latest.live && !is_internal_key(key)).count() as u64)
     }
 
     /// Returns the number of live keys, and the keys under `prefix` with their values, in one pass. Ignores the log.
@@ -175,7 +178,7 @@ impl Store {
     /// If it cannot be read completely.
     pub(crate) fn keys_and_below(&self, prefix: &str) -> Result<(u64, Vec<Row>), StoreError> {
         let latest = self.stored()?;
-        let keys = latest.iter().filter(|(key, latest)| latest.live && !is_own(key)).count() as u64;
+        let keys = latest.iter().filter(|(key, latest)| latest.live && !is_internal_key(key)).count() as u64;
         let from = latest.range(prefix.as_bytes().to_vec()..);
         let mut below = Vec::new();
         for (key, latest) in from.take_while(|(key, _)| key.starts_with(prefix.as_bytes())).filter(|(_, l)| l.live) {
@@ -210,7 +213,7 @@ impl Store {
     /// If it cannot be read completely.
     pub fn root(&self) -> Result<Digest, StoreError> {
         let mut hasher = Sha256::new();
-        for (key, latest) in self.stored()?.into_iter().filter(|(key, latest)| latest.live && !is_own(key)) {
+        for (key, latest) in self.stored()?.into_iter().filter(|(key, latest)| latest.live && !is_internal_key(key)) {
             let record = self.record(&latest)?;
             for part in [key.as_slice(), message::bytes(&record, 5).unwrap_or_default()] {
                 hasher.update((part.len() as u64).to_be_bytes());
@@ -250,10 +253,10 @@ impl Store {
     }
 
     fn record(&self, latest: &Latest) -> Result<Vec<u8>, StoreError> {
-        let mut place = latest.revision.to_be_bytes().to_vec();
-        place.push(b'_');
-        place.extend(latest.sub.to_be_bytes());
-        Ok(self.bolt.get(&self.keys, &place)?.unwrap_or_default())
+        let mut revision_key = latest.revision.to_be_bytes().to_vec();
+        revision_key.push(b'_');
+        revision_key.extend(latest.sub.to_be_bytes());
+        Ok(self.bolt.get(&self.keys, &revision_key)?.unwrap_or_default())
     }
 
     /// Checks every page and returns `ok`.
@@ -289,6 +292,6 @@ pub fn raise_revision(server: &Path, revision: u64) -> Result<(), StoreError> {
 }
 
 /// Whether this key is internal bookkeeping of the datastore rather than an object of the cluster.
-fn is_own(key: &[u8]) -> bool {
+fn is_internal_key(key: &[u8]) -> bool {
     key == b"compact_rev_key"
 }

@@ -1,3 +1,5 @@
+//! Replays the *tail* of etcd's write-ahead log in memory: the entries that its database does not have yet.
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -163,16 +165,16 @@ impl Change<'_> {
     fn compare(&self, compare: &[u8]) -> bool {
         let key = message::bytes(compare, 3).unwrap_or_default();
         let latest = self.latest.get(key).filter(|latest| latest.live);
-        let (is, asked) = match message::number(compare, 2) {
+        let (actual, expected) = match message::number(compare, 2) {
             0 => (latest.map_or(0, |latest| latest.version), message::number(compare, 4)),
             2 => (latest.map_or(0, |latest| latest.revision), message::number(compare, 6)),
             _ => return true,
         };
         match message::number(compare, 1) {
-            0 => is == asked,
-            1 => is > asked,
-            2 => is < asked,
-            _ => is != asked,
+            0 => actual == expected,
+            1 => actual > expected,
+            2 => actual < expected,
+            _ => actual != expected,
         }
     }
 }

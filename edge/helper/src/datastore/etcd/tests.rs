@@ -50,7 +50,7 @@ fn a_database_is_read_to_its_end() {
     let seen = latest(&store);
     assert_eq!(seen["/registry/configmaps/default/n7"], (63, true));
     assert_eq!(seen["/registry/configmaps/default/n8"], (64, false));
-    let facts = members::observed(&server).unwrap();
+    let facts = members::basic_facts(&server).unwrap();
     assert_eq!((facts.members.len(), facts.members[0].name.as_str()), (1, "n0"));
     assert_eq!((facts.cluster.as_deref(), facts.storage.as_deref()), (Some("def"), Some("3.6.0")));
     assert_eq!((facts.cluster_version.as_deref(), facts.alarms.len()), (Some("3.6.0"), 0));
@@ -110,7 +110,7 @@ fn an_alarm_and_other_members_are_seen() {
     let mut etcd = populated();
     (etcd.members, etcd.alarm) = (3, true);
     let (_dir, server) = server(&etcd);
-    let facts = members::observed(&server).unwrap();
+    let facts = members::basic_facts(&server).unwrap();
     assert_eq!((facts.members.len(), facts.alarms), (3, vec!["NOSPACE".to_owned()]));
 }
 
@@ -273,7 +273,7 @@ proptest! {
             }
             fs::write(&path, bytes).unwrap();
         }
-        let _ = members::observed(&server);
+        let _ = members::basic_facts(&server);
         if let Ok(store) = Store::of_server(&server) {
             let _ = (store.revision(), store.keys(), store.root(), store.check());
         }

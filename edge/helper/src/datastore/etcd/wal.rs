@@ -50,12 +50,12 @@ impl<'a> Records<'a> {
         let frame = self.rest.get(8..8_usize.checked_add(length)?)?;
         let after = 8_usize.checked_add(length)?.checked_add(usize::try_from(padding).ok()?)?;
         let record = Record { kind: message::number(frame, 1), data: message::bytes(frame, 3).unwrap_or_default() };
-        let said = u32::try_from(message::number(frame, 2)).ok()?;
+        let stored_crc = u32::try_from(message::number(frame, 2)).ok()?;
         if record.kind == CRC {
-            self.crc = said;
+            self.crc = stored_crc;
         } else {
             self.crc = crc32c::crc32c_append(self.crc, record.data);
-            if self.crc != said {
+            if self.crc != stored_crc {
                 return None;
             }
         }

@@ -49,14 +49,14 @@ impl Limit {
 }
 
 /// The pipes of a running client.
-pub(super) struct Talk {
+pub(super) struct ClientPipes {
     input: Option<ChildStdin>,
     output: BufReader<ChildStdout>,
     line: Vec<u8>,
     alive: SyncSender<()>,
 }
 
-impl Talk {
+impl ClientPipes {
     pub(super) fn send(&mut self, text: &str) -> Result<(), Fault> {
         let input = self.input.as_mut().ok_or_else(|| failed("the client's input is closed"))?;
         input.write_all(text.as_bytes()).attempt(|| "the client stopped accepting input")?;
@@ -81,7 +81,7 @@ impl Talk {
 pub(super) fn converse<T>(
     command: &mut Command,
     limit: Limit,
-    talk: impl FnOnce(&mut Talk) -> Result<T, Fault>,
+    talk: impl FnOnce(&mut ClientPipes) -> Result<T, Fault>,
 ) -> Result<T, Fault> {
     let program = command.get_program().to_string_lossy().into_owned();
     let spawned = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
@@ -89,20 +89,22 @@ pub(super) fn converse<T>(
     let (Some(output), Some(errors)) = (child.stdout.take(), child.stderr.take()) else {
         return Err(failed(format!("{program} has no pipes")));
     };
-    let (pid, (alive, signs)) = (Pid::from_child(&child), mpsc::sync_channel(1));
-    let mut pipes = Talk { input: child.stdin.take(), output: BufReader::new(output), line: Vec::new(), alive };
+    let pid = Pid::from_child(&child);
+    // Each read or write signals activity. A thread kills the client if the signals stop, or at the deadline.
+    let (alive, activity) = mpsc::sync_channel(1);
+    let mut pipes = ClientPipes { input: child.stdin.take(), output: BufReader::new(output), line: Vec::new(), alive };
     let deadline = Instant::now() + limit.in_all;
-    let (result, is_late, said) = thread::scope(|scope| {
+    let (result, timed_out, error_line) = thread::scope(|scope| {
         let watch = scope.spawn(move || {
             loop {
-                match signs.recv_timeout(limit.silent.min(deadline.saturating_duration_since(Instant::now()))) {
+                match activity.recv_timeout(limit.silent.min(deadline.saturating_duration_since(Instant::now()))) {
                     Ok(()) if Instant::now() < deadline => {}
                     Err(RecvTimeoutError::Disconnected) => return false,
                     _ => return kill_process(pid, Signal::KILL).is_ok(),
                 }
             }
         });
-        let said = scope.spawn(|| first_error(errors));
+        let error_line = scope.spawn(|| first_error(errors));
         let result = talk(&mut pipes).and_then(|result| {
             while pipes.next_line()?.is_some() {}
             Ok(result)
@@ -111,13 +113,13 @@ pub(super) fn converse<T>(
             let _ = kill_process(pid, Signal::KILL);
         }
         drop(pipes);
-        (result, watch.join().unwrap_or(false), said.join().unwrap_or_default())
+        (result, watch.join().unwrap_or(false), error_line.join().unwrap_or_default())
     });
     let status = child.wait().attempt(|| format!("{program} could not be waited for"))?;
-    match (result, said) {
-        _ if is_late => Err(failed(belay_facts::ExternalFacts::TIMED_OUT)),
+    match (result, error_line) {
+        _ if timed_out => Err(failed(belay_facts::ExternalFacts::TIMED_OUT)),
         (result, _) if status.success() => result,
-        (_, Some(said)) => Err(failed(said)),
+        (_, Some(error_line)) => Err(failed(error_line)),
         (Err(fault), None) => Err(fault),
         (Ok(_), None) => Err(failed(format!("{program} failed ({status})"))),
     }
@@ -152,7 +154,7 @@ mod tests {
     use super::*;
 
     fn lines_of(script: &str, limit: Limit) -> Result<usize, String> {
-        let count = |talk: &mut Talk| {
+        let count = |talk: &mut ClientPipes| {
             let mut lines = 0;
             while talk.next_line()?.is_some() {
                 lines += 1;

@@ -103,11 +103,11 @@ fn of_mysql(rest: &str) -> Option<Settings> {
     let rest = if rest.is_empty() { "root@unix(/var/run/mysqld/mysqld.sock)/" } else { rest };
     let (rest, name) = rest.rsplit_once('/')?;
     let (name, query) = name.split_once('?').unwrap_or((name, ""));
-    let (login, place) = rest.rsplit_once('@').unwrap_or(("", rest));
+    let (login, network_and_address) = rest.rsplit_once('@').unwrap_or(("", rest));
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
-    let (network, address) = match place.split_once('(') {
+    let (network, address) = match network_and_address.split_once('(') {
         Some((network, address)) => (network, address.strip_suffix(')')?),
-        None => (place, ""),
+        None => (network_and_address, ""),
     };
     let mut settings = parameters(query)?;
     settings.retain(|name, _| name == "tls" || name == "innodb_snapshot_isolation");

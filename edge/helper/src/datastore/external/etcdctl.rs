@@ -13,18 +13,18 @@ use serde_json::Value;
 use super::client::{self, Limit, converse};
 use super::endpoint::etcd_urls;
 use super::system_cas;
-use super::{LOOK_TIME, Told};
+use super::{DatabaseReport, QUERY_TIMEOUT};
 use crate::datastore::live::endpoint;
 use crate::facts::discovery::Installation;
 use crate::facts::launch::variables;
 use crate::files::fault::{Attempt as _, failed};
 use crate::files::node_paths::NodePaths;
 
-pub(super) fn look(places: &NodePaths, found: &Installation, told: &mut Told) -> Result<(), Fault> {
+pub(super) fn inspect(places: &NodePaths, found: &Installation, report: &mut DatabaseReport) -> Result<(), Fault> {
     let (_, status) = member_that_answers(places, found)?;
-    told.version = status.get("version").and_then(Value::as_str).map(str::to_owned);
-    told.revision = status.pointer("/header/revision").and_then(Value::as_u64);
-    told.size = status.get("dbSize").and_then(Value::as_u64).unwrap_or(0);
+    report.version = status.get("version").and_then(Value::as_str).map(str::to_owned);
+    report.revision = status.pointer("/header/revision").and_then(Value::as_u64);
+    report.size = status.get("dbSize").and_then(Value::as_u64).unwrap_or(0);
     Ok(())
 }
 
@@ -43,7 +43,7 @@ fn member_that_answers(places: &NodePaths, found: &Installation) -> Result<(Stri
     let mut problems = Vec::new();
     for url in etcd_urls(&endpoint(found).unwrap_or_default()) {
         let mut ask = command(places, found, &url)?;
-        let status = converse(ask.args(["endpoint", "status", "--write-out=json"]), Limit::of(LOOK_TIME), |talk| {
+        let status = converse(ask.args(["endpoint", "status", "--write-out=json"]), Limit::of(QUERY_TIMEOUT), |talk| {
             let answer: Value = serde_json::from_slice(talk.next_line()?.unwrap_or_default()).unwrap_or_default();
             Ok(answer.pointer("/0/Status").cloned().unwrap_or_default())
         });

@@ -10,7 +10,7 @@ use belay_journal::crash_point;
 use belay_wire::Fault;
 
 use super::sql::{KINE, Sql};
-use super::{LOOK_TIME, rows};
+use super::{QUERY_TIMEOUT, rows};
 use crate::facts::discovery::Installation;
 use crate::files::fault::{failed, refused};
 use crate::files::node_paths::NodePaths;
@@ -34,7 +34,7 @@ impl Exchange {
     /// Fills the new table from a backup file, discarding anything left by an earlier attempt. Returns the number of rows.
     pub(crate) fn load(&self, from: &Path, within: Duration, progress: &mut dyn FnMut(u64, u64)) -> Result<u64, Fault> {
         self.drop_new()?;
-        self.sql.ask("create a table", &self.sql.dialect.create(&self.new, self.sql.has(KINE)?), LOOK_TIME)?;
+        self.sql.ask("create a table", &self.sql.dialect.create(&self.new, self.sql.has(KINE)?), QUERY_TIMEOUT)?;
         crash_point(format_args!("made the table for the rows"));
         rows::load(&self.sql, from, &self.new, within, progress)
     }
@@ -42,7 +42,7 @@ impl Exchange {
     pub(crate) fn drop_new(&self) -> Result<(), Fault> {
         let dialect = &self.sql.dialect;
         let statements = format!("{}DROP TABLE IF EXISTS {};\n", dialect.end_own_sessions(), dialect.table(&self.new));
-        self.sql.ask("drop a table", &statements, LOOK_TIME).map(drop)
+        self.sql.ask("drop a table", &statements, QUERY_TIMEOUT).map(drop)
     }
 
     pub(crate) fn is_done(&self) -> Result<bool, Fault> {
@@ -52,7 +52,7 @@ impl Exchange {
     pub(crate) fn ensure_no_kine(&self) -> Result<(), Fault> {
         let begun = Instant::now();
         loop {
-            let lines = self.sql.ask("list its sessions", &self.sql.dialect.ask_kines(), LOOK_TIME)?;
+            let lines = self.sql.ask("list its sessions", &self.sql.dialect.kine_sessions_query(), QUERY_TIMEOUT)?;
             let sessions: Vec<(&str, &str)> = lines.iter().filter_map(|line| line.split_once('\t')).collect();
             if sessions.is_empty() {
                 return Ok(());
@@ -74,33 +74,33 @@ impl Exchange {
         }
     }
 
-    /// Exchanges the rows, unless that has already happened. The new table must have `rows` rows up to the revision `loaded`. Returns the
-    /// revision after which kine continues: at least `wanted`, and at least `margin` above the current revision.
+    /// Exchanges the rows, unless that has already happened. The new table must have `rows` rows up to the revision `loaded_revision`.
+    /// Returns the revision after which kine continues: at least `min_revision`, and at least `margin` above the current revision.
     pub(crate) fn exchange(
         &self,
-        (rows, loaded): (u64, u64),
-        (wanted, margin): (u64, u64),
+        (rows, loaded_revision): (u64, u64),
+        (min_revision, margin): (u64, u64),
         within: Duration,
     ) -> Result<u64, Fault> {
         let (sql, new) = (&self.sql, self.sql.dialect.table(&self.new));
-        sql.ask("be reached", &sql.dialect.end_own_sessions(), LOOK_TIME)?;
+        sql.ask("be reached", &sql.dialect.end_own_sessions(), QUERY_TIMEOUT)?;
         if sql.has(&self.before)? && !sql.has(&self.new)? {
             return sql.revision(KINE);
         }
         self.ensure_no_kine()?;
-        if sql.number(&format!("SELECT COUNT(*) FROM {new} WHERE id <= {loaded};\n"), within)? != rows {
+        if sql.number(&format!("SELECT COUNT(*) FROM {new} WHERE id <= {loaded_revision};\n"), within)? != rows {
             return Err(failed(format!("the table {} has changed since it was loaded", self.new)));
         }
-        let present = if sql.has(KINE)? { sql.revision(KINE)? } else { 0 };
+        let current_revision = if sql.has(KINE)? { sql.revision(KINE)? } else { 0 };
         // MySQL's auto-increment counter never drops below the row that an earlier attempt inserted.
-        let revision = wanted.max(present.saturating_add(margin)).max(sql.revision(&self.new)?);
+        let revision = min_revision.max(current_revision.saturating_add(margin)).max(sql.revision(&self.new)?);
         // kine itself uses such a row to fill a gap. Clients that watch from an earlier revision are told to list again.
-        let gap = format!(
-            "DELETE FROM {new} WHERE id > {loaded};\n\
+        let insert_gap_row = format!(
+            "DELETE FROM {new} WHERE id > {loaded_revision};\n\
              INSERT INTO {new} ({}) VALUES ({revision}, 'gap-{revision}', 0, 1, 0, 0, 0, NULL, NULL);\n",
             rows::COLUMNS
         );
-        sql.ask("raise the revision", &gap, LOOK_TIME)?;
+        sql.ask("raise the revision", &insert_gap_row, QUERY_TIMEOUT)?;
         crash_point(format_args!("raised the revision of the rows"));
         sql.ask("replace the rows", &sql.dialect.exchange(&self.new, &self.before, revision), within)?;
         crash_point(format_args!("exchanged the rows"));

@@ -8,7 +8,7 @@ use belay_wire::Fault;
 
 use super::endpoint::Settings;
 use super::sql::{Dialect, KINE, SYSTEM_CAS, Sql};
-use super::{LOOK_TIME, Told};
+use super::{DatabaseReport, QUERY_TIMEOUT};
 use crate::files::fault::Attempt as _;
 use crate::files::memory_file::MemoryFile;
 
@@ -124,7 +124,7 @@ impl Dialect for Mysql {
         )
     }
 
-    fn ask_rights(&self) -> String {
+    fn privileges_query(&self) -> String {
         "SELECT VERSION();\nSHOW GRANTS;\n".to_owned()
     }
 
@@ -139,21 +139,21 @@ impl Dialect for Mysql {
         RIGHTS.into_iter().filter(|right| !has(right)).map(str::to_owned).collect()
     }
 
-    fn ask_size(&self) -> String {
+    fn size_query(&self) -> String {
         format!(
             "SELECT COALESCE(SUM(data_length), 0) FROM information_schema.tables WHERE table_schema = {} AND table_name = '{KINE}';\n",
             self.schema()
         )
     }
 
-    fn find_troubles(&self, sql: &Sql, told: &mut Told) -> Result<(), Fault> {
+    fn find_known_problems(&self, sql: &Sql, report: &mut DatabaseReport) -> Result<(), Fault> {
         let query = "SHOW VARIABLES WHERE Variable_name IN \
             ('auto_increment_increment', 'innodb_snapshot_isolation', 'read_only', 'innodb_read_only');\n";
-        told.unsupported = self.unsupported(&sql.ask("be read", query, LOOK_TIME)?);
+        report.unsupported = self.unsupported(&sql.ask("be read", query, QUERY_TIMEOUT)?);
         Ok(())
     }
 
-    fn ask_short_ids(&self) -> String {
+    fn short_ids_query(&self) -> String {
         format!(
             "SELECT 1 FROM information_schema.columns WHERE table_schema = {} AND table_name = '{KINE}' \
              AND column_name = 'id' AND data_type = 'int';\n",
@@ -161,14 +161,14 @@ impl Dialect for Mysql {
         )
     }
 
-    fn ask_exists(&self, table: &str) -> String {
+    fn table_exists_query(&self, table: &str) -> String {
         format!(
             "SELECT 1 FROM information_schema.tables WHERE table_schema = {} AND table_name = '{table}';\n",
             self.schema()
         )
     }
 
-    fn ask_kines(&self) -> String {
+    fn kine_sessions_query(&self) -> String {
         format!(
             "SELECT id, SUBSTRING_INDEX(host, ':', 1) FROM information_schema.processlist WHERE db = {} AND command <> 'Killed' \
              AND user = SUBSTRING_INDEX(USER(), '@', 1);\n",

@@ -9,7 +9,7 @@ use belay_wire::Fault;
 use super::endpoint::Settings;
 use super::rows::COLUMNS;
 use super::sql::{Dialect, SYSTEM_CAS, Sql};
-use super::{LOOK_TIME, Told};
+use super::{DatabaseReport, QUERY_TIMEOUT};
 use crate::facts::discovery::Installation;
 use crate::facts::launch::variables;
 use crate::files::fault::Attempt as _;
@@ -136,7 +136,7 @@ impl Dialect for Postgres {
         format!("BEGIN;\nSET LOCAL statement_timeout = 0;\nCOPY ({query}) TO STDOUT WITH (NULL 'NULL');\nCOMMIT;\n")
     }
 
-    fn ask_rights(&self) -> String {
+    fn privileges_query(&self) -> String {
         "SELECT split_part(current_setting('server_version'), ' ', 1);\n\
          SELECT 'a writable database (this is a standby)' WHERE pg_is_in_recovery();\n\
          SELECT 'CREATE on its schema' WHERE NOT COALESCE(has_schema_privilege(current_schema(), 'CREATE'), false);\n\
@@ -149,7 +149,7 @@ impl Dialect for Postgres {
         lines.to_vec()
     }
 
-    fn ask_size(&self) -> String {
+    fn size_query(&self) -> String {
         // PostgreSQL compresses long values, so a backup may be larger than the table.
         "SELECT COALESCE(SUM(200 + COALESCE(octet_length(value), 0) + COALESCE(octet_length(old_value), 0)), 0) FROM kine;\n"
             .to_owned()
@@ -157,31 +157,31 @@ impl Dialect for Postgres {
 
     /// Detects a connection pooler: without one, each connection starts a new session. A different port or address would not be conclusive,
     /// because a plain proxy also causes that.
-    fn find_troubles(&self, sql: &Sql, told: &mut Told) -> Result<(), Fault> {
+    fn find_known_problems(&self, sql: &Sql, report: &mut DatabaseReport) -> Result<(), Fault> {
         let read_only =
             "SELECT name || '=' || setting FROM pg_settings WHERE name = 'transaction_read_only' AND setting = 'on';\n";
-        told.unsupported = sql.ask("be read", read_only, LOOK_TIME)?;
+        report.unsupported = sql.ask("be read", read_only, QUERY_TIMEOUT)?;
         let time = |column: &str| {
             let query = format!(
                 "SELECT (extract(epoch FROM {column}) * 1000000)::bigint FROM pg_stat_activity WHERE pid = pg_backend_pid();\n"
             );
-            sql.number(&query, LOOK_TIME)
+            sql.number(&query, QUERY_TIMEOUT)
         };
         let before_connecting = time("now()")?;
-        told.behind_pooler = time("backend_start")? < before_connecting;
+        report.behind_pooler = time("backend_start")? < before_connecting;
         Ok(())
     }
 
-    fn ask_short_ids(&self) -> String {
+    fn short_ids_query(&self) -> String {
         "SELECT 1 FROM pg_attribute WHERE attrelid = to_regclass('kine') AND attname = 'id' AND attlen = 4;\n"
             .to_owned()
     }
 
-    fn ask_exists(&self, table: &str) -> String {
+    fn table_exists_query(&self, table: &str) -> String {
         format!("SELECT 1 WHERE to_regclass('{table}') IS NOT NULL;\n")
     }
 
-    fn ask_kines(&self) -> String {
+    fn kine_sessions_query(&self) -> String {
         format!("SELECT pid, COALESCE(host(client_addr), 'localhost') FROM {KINES};\n")
     }
 

@@ -23,9 +23,9 @@ const NEW_FILE: &str = "PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRA
     CREATE INDEX kine_name_index ON kine (name);";
 
 /// A statement ends with the row that brings it to this length. Before 8.0, MySQL rejects packets above 4 MiB by default.
-const STATEMENT: usize = 256 * 1024;
+const STATEMENT_BYTES: usize = 256 * 1024;
 /// The number of rows between progress reports.
-const ROWS_PER_NEWS: u64 = 2000;
+const ROWS_PER_REPORT: u64 = 2000;
 
 #[derive(Debug, PartialEq, Eq)]
 struct Row {
@@ -52,12 +52,12 @@ impl Row {
             digits => str::from_utf8(digits).ok()?.parse::<i64>().ok().map(Some),
         };
         let mut row = Self { numbers: [None; 6], bytes: [None, None, None] };
-        for place in &mut row.numbers {
-            *place = number(fields.next()?)?;
+        for column in &mut row.numbers {
+            *column = number(fields.next()?)?;
         }
-        for place in &mut row.bytes {
+        for column in &mut row.bytes {
             let (length, hex) = (number(fields.next()?)?, fields.next()?);
-            *place = match length {
+            *column = match length {
                 Some(length) => Some(hex::decode(hex).ok().filter(|bytes| usize::try_from(length) == Ok(bytes.len()))?),
                 None => None,
             };
@@ -95,7 +95,7 @@ fn read_table(
             let cut = || failed(format!("row {} was truncated; in MySQL, raise max_allowed_packet", rows + 1));
             each(&Row::parse(line).ok_or_else(cut)?)?;
             rows += 1;
-            if rows % ROWS_PER_NEWS == 0 {
+            if rows % ROWS_PER_REPORT == 0 {
                 progress(rows);
             }
         }
@@ -153,7 +153,7 @@ pub(super) fn load(
             let row = row.attempt(what)?;
             row.add_to(&mut written);
             values.extend([if values.is_empty() { "" } else { ",\n" }, &row.values(dialect)]);
-            if values.len() >= STATEMENT || done == count {
+            if values.len() >= STATEMENT_BYTES || done == count {
                 talk.send(&format!("{insert} {};\n", std::mem::take(&mut values)))?;
                 progress(done, 2 * count);
             }

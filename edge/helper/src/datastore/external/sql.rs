@@ -7,12 +7,12 @@ use std::time::Duration;
 use belay_facts::DatastoreKind;
 use belay_wire::Fault;
 
-use super::client::{self, Limit, Talk, converse};
+use super::client::{self, ClientPipes, Limit, converse};
 use super::endpoint::{self, Settings};
 use super::mysql::Mysql;
 use super::postgres::Postgres;
 use super::system_cas::system_cas;
-use super::{LOOK_TIME, Told};
+use super::{DatabaseReport, QUERY_TIMEOUT};
 use crate::datastore::bootstrap::PREFIX;
 use crate::datastore::live;
 use crate::facts::discovery::Installation;
@@ -40,17 +40,17 @@ pub(super) trait Dialect {
     /// A statement that streams the result of a query from a consistent view of the table.
     fn stream(&self, query: &str) -> String;
     /// A query that returns the version, followed by lines for [`Self::lacks`].
-    fn ask_rights(&self) -> String;
+    fn privileges_query(&self) -> String;
     fn lacks(&self, lines: &[String]) -> Vec<String>;
-    fn ask_size(&self) -> String;
+    fn size_query(&self) -> String;
     /// Checks for setups that are known to cause problems for kine.
-    fn find_troubles(&self, sql: &Sql, told: &mut Told) -> Result<(), Fault>;
+    fn find_known_problems(&self, sql: &Sql, report: &mut DatabaseReport) -> Result<(), Fault>;
     /// A query that returns one line if kine's IDs have 32 bits.
-    fn ask_short_ids(&self) -> String;
+    fn short_ids_query(&self) -> String;
     /// A query that returns one line if the table exists.
-    fn ask_exists(&self, table: &str) -> String;
+    fn table_exists_query(&self, table: &str) -> String;
     /// A query that returns a line for each session that may belong to kine, with its number and origin.
-    fn ask_kines(&self) -> String;
+    fn kine_sessions_query(&self) -> String;
     /// The statement that an administrator runs to terminate a session.
     fn end_session(&self, number: &str) -> String;
     /// Terminates the sessions that an earlier attempt of this run has left, because they may hold locks.
@@ -98,7 +98,7 @@ impl Sql {
         &self,
         doing: &str,
         limit: Limit,
-        talk: impl FnOnce(&mut Talk) -> Result<T, Fault>,
+        talk: impl FnOnce(&mut ClientPipes) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
         let mut client = Command::new(&self.program);
         client
@@ -131,23 +131,23 @@ impl Sql {
     }
 
     pub(super) fn has(&self, table: &str) -> Result<bool, Fault> {
-        Ok(!self.ask("be read", &self.dialect.ask_exists(table), LOOK_TIME)?.is_empty())
+        Ok(!self.ask("be read", &self.dialect.table_exists_query(table), QUERY_TIMEOUT)?.is_empty())
     }
 
     /// The highest id in a table.
     pub(super) fn revision(&self, table: &str) -> Result<u64, Fault> {
-        self.number(&format!("SELECT COALESCE(MAX(id), 0) FROM {};\n", self.dialect.table(table)), LOOK_TIME)
+        self.number(&format!("SELECT COALESCE(MAX(id), 0) FROM {};\n", self.dialect.table(table)), QUERY_TIMEOUT)
     }
 
     /// Fills in `told` with as much as the database reports.
-    pub(super) fn look(&self, told: &mut Told) -> Result<(), Fault> {
-        let lines = self.ask("be reached", &self.dialect.ask_rights(), LOOK_TIME)?;
-        told.version = lines.first().cloned();
-        told.lacks = self.dialect.lacks(lines.get(1..).unwrap_or_default());
-        let revision = *told.revision.insert(self.revision(KINE)?);
-        let has_short_ids = !self.ask("be read", &self.dialect.ask_short_ids(), LOOK_TIME)?.is_empty();
-        told.ids_left = has_short_ids.then(|| u64::from(i32::MAX.unsigned_abs()).saturating_sub(revision));
-        told.size = self.number(&self.dialect.ask_size(), LOOK_TIME)?;
+    pub(super) fn inspect(&self, report: &mut DatabaseReport) -> Result<(), Fault> {
+        let lines = self.ask("be reached", &self.dialect.privileges_query(), QUERY_TIMEOUT)?;
+        report.version = lines.first().cloned();
+        report.lacks = self.dialect.lacks(lines.get(1..).unwrap_or_default());
+        let revision = *report.revision.insert(self.revision(KINE)?);
+        let has_short_ids = !self.ask("be read", &self.dialect.short_ids_query(), QUERY_TIMEOUT)?.is_empty();
+        report.ids_left = has_short_ids.then(|| u64::from(i32::MAX.unsigned_abs()).saturating_sub(revision));
+        report.size = self.number(&self.dialect.size_query(), QUERY_TIMEOUT)?;
         let (kine, value) = (self.dialect.table(KINE), self.dialect.hex_of("value"));
         let query = format!(
             "SELECT name, {value} FROM {kine} WHERE deleted = 0 AND id IN \
@@ -157,13 +157,13 @@ impl Sql {
             let (name, value) = line.split_once('\t')?;
             Some((name.to_owned(), hex::decode(value).unwrap_or_default()))
         };
-        let mut rows: Vec<_> = self.ask("be read", &query, LOOK_TIME)?.iter().filter_map(row).collect();
-        told.api_servers =
+        let mut rows: Vec<_> = self.ask("be read", &query, QUERY_TIMEOUT)?.iter().filter_map(row).collect();
+        report.api_servers =
             rows.iter().filter_map(|(name, _)| Some(name.strip_prefix(API_LEASES)?.to_owned())).collect();
         rows.retain(|(name, _)| name.starts_with(PREFIX));
-        told.bootstrap = Some(rows);
+        report.bootstrap = Some(rows);
         // These are only warnings, so a server that hides its settings is no reason to refuse.
-        let _ = self.dialect.find_troubles(self, told);
+        let _ = self.dialect.find_known_problems(self, report);
         Ok(())
     }
 }

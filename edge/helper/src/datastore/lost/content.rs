@@ -52,7 +52,7 @@ pub(super) fn add_content(lost: &mut Lost, kept: &Datastore, abandoned: &Datasto
 }
 
 /// Ignores errors, because a full disk must not stop a rollback, and the abandoned datastore is kept anyway.
-pub(crate) fn keep_values(places: &NodePaths, run: &str, lost: &Lost) {
+pub(crate) fn save_lost_values(places: &NodePaths, run: &str, lost: &Lost) {
     let path = places.state.join(FILE);
     if path.exists() || !lost.values.0.is_empty() {
         let _ = serde_json::to_vec(&(run, &lost.values)).map(|json| durable::replace(&path, &json, 0o600));
@@ -60,7 +60,7 @@ pub(crate) fn keep_values(places: &NodePaths, run: &str, lost: &Lost) {
 }
 
 /// Empty unless this run was the last one to roll back.
-pub(crate) fn kept_values(places: &NodePaths, run: &str) -> LostValues {
+pub(crate) fn read_lost_values(places: &NodePaths, run: &str) -> LostValues {
     let kept =
         fs::read(places.state.join(FILE)).ok().and_then(|json| serde_json::from_slice::<(String, _)>(&json).ok());
     kept.filter(|(of, _)| of == run).map(|(_, values)| values).unwrap_or_default()

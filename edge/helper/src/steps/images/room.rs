@@ -51,9 +51,10 @@ pub(super) fn ensure_room(step: &Step<'_>, more: u64, deleted_at: u8) -> Result<
 }
 
 /// How many bytes must be freed. The kubelet rounds free space down to a whole percentage, and a threshold of 100 disables deletion.
-fn lacking(total: u64, free: u64, more: u64, deleted_at: u8) -> Option<u64> {
-    let stays_free = if deleted_at >= 100 { 0 } else { total.div_ceil(100) * u64::from(101 - deleted_at) };
-    stays_free.saturating_add(more).checked_sub(free).filter(|lacking| *lacking > 0)
+fn lacking(total: u64, free: u64, new_bytes: u64, threshold_percent: u8) -> Option<u64> {
+    let required_free =
+        if threshold_percent >= 100 { 0 } else { total.div_ceil(100) * u64::from(101 - threshold_percent) };
+    required_free.saturating_add(new_bytes).checked_sub(free).filter(|lacking| *lacking > 0)
 }
 
 #[cfg(test)]

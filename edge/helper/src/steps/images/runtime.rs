@@ -10,7 +10,7 @@ use belay_wire::Fault;
 use serde::Deserialize;
 
 use crate::facts::layers::layers_being_stored;
-use crate::files::command::{run_watched, run_well};
+use crate::files::command::{run_checked, run_watched};
 use crate::files::fault::Attempt as _;
 use crate::node::step::Step;
 
@@ -38,7 +38,7 @@ pub(super) fn list(step: &Step<'_>) -> Result<Vec<Stored>, Fault> {
         size: String,
     }
     let what = || "the container runtime did not list its images";
-    let output = run_well(&mut k3s(step, &["crictl", "images", "-o", "json"]), QUESTION).attempt(what)?;
+    let output = run_checked(&mut k3s(step, &["crictl", "images", "-o", "json"]), QUESTION).attempt(what)?;
     let listing: Listing = serde_json::from_str(&output.stdout).attempt(what)?;
     let names = listing.images.iter().flat_map(|image| {
         let size = image.size.parse().unwrap_or(0);
@@ -49,7 +49,7 @@ pub(super) fn list(step: &Step<'_>) -> Result<Vec<Stored>, Fault> {
 
 /// Where the runtime stores its images, if it reports that. Docker and an external containerd use other paths than K3s.
 pub(super) fn store(step: &Step<'_>) -> Option<PathBuf> {
-    let output = run_well(&mut k3s(step, &["crictl", "imagefsinfo", "-o", "json"]), QUESTION).ok()?;
+    let output = run_checked(&mut k3s(step, &["crictl", "imagefsinfo", "-o", "json"]), QUESTION).ok()?;
     let answer: serde_json::Value = serde_json::from_str(&output.stdout).ok()?;
     // Before 1.29, crictl knows only one file system.
     let disk = answer.pointer("/status/imageFilesystems/0").or(answer.get("status"))?;
@@ -73,7 +73,7 @@ pub(super) fn import(step: &mut Step<'_>, archive: &Path, doing: &str) -> Result
 pub(super) fn tag(step: &Step<'_>, image: &ImageName, also: &ImageName) -> Result<(), Fault> {
     let mut command =
         k3s(step, &["ctr", "-n", "k8s.io", "images", "tag", "--force", &image.to_string(), &also.to_string()]);
-    run_well(&mut command, QUESTION).map(drop).attempt(|| format!("{image} could not be tagged as {also}"))
+    run_checked(&mut command, QUESTION).map(drop).attempt(|| format!("{image} could not be tagged as {also}"))
 }
 
 /// Runs a long command and reports the download progress. Ends the command if the coordinator has disconnected.
