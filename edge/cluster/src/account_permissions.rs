@@ -13,25 +13,26 @@ const WRITE_VERBS: [&str; 6] = ["*", "create", "update", "patch", "delete", "del
 const ROUTE_STATUSES: [&str; 2] = ["ingresses/status", "gateways/status"];
 
 /// A namespace and a name.
-pub(crate) type Place = (String, String);
+pub(crate) type NamespacedName = (String, String);
 
 /// The custom resources of each API group.
 type CustomResources = BTreeMap<String, BTreeSet<String>>;
 
 #[derive(Default)]
 pub(crate) struct AccountPermissions {
-    pub write_custom_resources: BTreeSet<Place>,
+    /// The accounts that may write at least one kind of custom resource.
+    pub write_custom_resources: BTreeSet<NamespacedName>,
     /// The accounts that publish the addresses of Ingresses or Gateways.
-    pub write_route_status: BTreeSet<Place>,
+    pub write_route_status: BTreeSet<NamespacedName>,
 }
 
 impl Api {
     pub(crate) async fn account_permissions(&self) -> Result<AccountPermissions, ClusterError> {
         let (roles, cluster_roles, bindings, cluster_bindings, custom) = tokio::try_join!(
-            self.cached::<Role>(),
-            self.cached::<ClusterRole>(),
-            self.cached::<RoleBinding>(),
-            self.cached::<ClusterRoleBinding>(),
+            self.list_all_cached::<Role>(),
+            self.list_all_cached::<ClusterRole>(),
+            self.list_all_cached::<RoleBinding>(),
+            self.list_all_cached::<ClusterRoleBinding>(),
             self.custom_resources(),
         )?;
         let roles = roles.into_iter().map(|it| ((it.namespace(), it.name_any()), it.rules));
@@ -46,7 +47,7 @@ impl Api {
             let Some(Some(rules)) = rules.get(&(scope, role.name)) else { continue };
             let accounts = subjects.into_iter().flatten().filter_map(|it| account(it, namespace.as_deref()));
             // Every pod that names no service account uses `default`, so its roles say nothing about a particular workload.
-            let accounts: Vec<Place> = accounts.filter(|(_, name)| name != "default").collect();
+            let accounts: Vec<NamespacedName> = accounts.filter(|(_, name)| name != "default").collect();
             for rule in rules.iter().filter(|rule| rule.verbs.iter().any(|verb| WRITE_VERBS.contains(&verb.as_str()))) {
                 if covers_any(rule, &custom) {
                     permissions.write_custom_resources.extend(accounts.iter().cloned());
@@ -77,10 +78,11 @@ impl Api {
     }
 }
 
+/// Whether the rule applies to at least one custom resource.
 fn covers_any(rule: &PolicyRule, custom: &CustomResources) -> bool {
     let covers = |resources: &BTreeSet<String>| {
-        let mut named = rule.resources.iter().flatten().filter_map(|it| it.split('/').next());
-        named.any(|resource| resource == "*" || resources.contains(resource))
+        let mut resources_of_rule = rule.resources.iter().flatten().filter_map(|it| it.split('/').next());
+        resources_of_rule.any(|resource| resource == "*" || resources.contains(resource))
     };
     rule.api_groups.iter().flatten().any(|group| match group.as_str() {
         "*" => custom.values().any(covers),
@@ -89,7 +91,7 @@ fn covers_any(rule: &PolicyRule, custom: &CustomResources) -> bool {
 }
 
 /// A binding to a group such as `system:serviceaccounts` is not specific to any account, so it is ignored.
-fn account(subject: Subject, namespace_of_binding: Option<&str>) -> Option<Place> {
+fn account(subject: Subject, namespace_of_binding: Option<&str>) -> Option<NamespacedName> {
     match subject.kind.as_str() {
         "ServiceAccount" => {
             let namespace = subject.namespace.filter(|it| !it.is_empty()).or(namespace_of_binding.map(str::to_owned))?;

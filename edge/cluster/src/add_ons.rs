@@ -31,7 +31,7 @@ impl Api {
         name: &str,
     ) -> Result<Option<PartialObjectMeta<CustomResourceDefinition>>, ClusterError> {
         let definitions = kube::Api::<CustomResourceDefinition>::all(self.client.clone());
-        let definition = self.ask_for(read.asking(), definitions.get_metadata(name)).await;
+        let definition = self.ask_for(read.action(), definitions.get_metadata(name)).await;
         definition.map_err(|error| error.with_missing_right(&read.right("")))
     }
 }
@@ -41,7 +41,7 @@ fn storage_class(class: &StorageClass) -> StorageClassFacts {
     StorageClassFacts {
         name: class.name_any(),
         provisioner: class.provisioner.clone(),
-        path_pattern: pattern.map(|pattern| with_spaces(pattern)).unwrap_or_default(),
+        path_pattern: pattern.map(|pattern| normalize_spaces(pattern)).unwrap_or_default(),
         any_pattern: class.annotations().get("allowUnsafePathPattern").is_some_and(|allowed| allowed == "true"),
         is_default: class
             .annotations()
@@ -52,7 +52,7 @@ fn storage_class(class: &StorageClass) -> StorageClassFacts {
 }
 
 /// Normalizes the spaces in template actions, so that `{{.PVC.Name}}` and `{{ .PVC.Name }}` count as the same pattern.
-fn with_spaces(pattern: &str) -> String {
+fn normalize_spaces(pattern: &str) -> String {
     let mut parts = pattern.split("{{");
     let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
@@ -77,7 +77,7 @@ mod tests {
         let class = storage_class(&serde_json::from_value(class).unwrap());
         assert!(class.any_pattern && class.path_pattern == "{{ .PVC.Name }}");
         assert_eq!(
-            with_spaces("a/{{.PVC.Namespace}}/{{ .PVC.Name}}/{{x"),
+            normalize_spaces("a/{{.PVC.Namespace}}/{{ .PVC.Name}}/{{x"),
             "a/{{ .PVC.Namespace }}/{{ .PVC.Name }}/{{x"
         );
     }

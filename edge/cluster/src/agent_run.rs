@@ -1,7 +1,7 @@
 use belay_facts::Digest;
 
 /// How many characters of the node's name are used. With this limit, the longest pod name has 63 characters.
-const NODE: usize = 19;
+const MAX_NODE_CHARS: usize = 19;
 
 /// The name that an agent's run uses for its objects in the cluster. It replaces the run ID, which is the same on all nodes, so
 /// that two nodes do not remove each other's objects.
@@ -10,7 +10,8 @@ const NODE: usize = 19;
 /// and a digest distinguishes it from others with the same prefix.
 #[must_use]
 pub fn agent_run(run: &str, node: &str) -> String {
-    let readable: String = node.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).take(NODE).collect();
+    let readable: String =
+        node.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).take(MAX_NODE_CHARS).collect();
     format!("{run}-{}-{}", readable.trim_matches('-'), Digest::of(node.as_bytes()).short(8))
 }
 

@@ -1,3 +1,5 @@
+//! The API client: how it connects, and the functions through which every request gets its deadline and its error.
+
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
@@ -26,6 +28,7 @@ pub struct Api {
     pub(crate) client: Client,
     address: String,
     request_time: Duration,
+    /// The idle timeout: how long the server may send nothing.
     silence: Option<Duration>,
     /// Caches which Helm records are known to match their HelmCharts. The records are large, and health checks poll every second.
     pub(crate) applied_charts: Arc<Mutex<BTreeSet<String>>>,
@@ -84,7 +87,7 @@ impl Api {
         config.accept_invalid_certs = file.skips_verification();
         config.tls_server_name = file.tls_name.clone().or(config.tls_server_name);
         config.auth_info = file.impersonation.clone();
-        let proxy = file.proxy.clone().filter(|_| !address.forwarded);
+        let proxy = if address.forwarded { None } else { file.proxy.clone() };
         let transport = Transport { proxy, compresses: file.compresses, ..Transport::REMOTE };
         Self::open(config, address, file.logins(), &transport).await
     }
@@ -95,10 +98,10 @@ impl Api {
         logins: &[Login],
         transport: &Transport,
     ) -> Result<Self, ClusterError> {
-        let asking = "connecting to the API";
+        let action = "connecting to the API";
         let client = transport.client(config, logins).map_err(|error| match error.downcast::<ClusterError>() {
             Ok(error) => *error,
-            Err(error) => ClusterError::of_transport(asking, &address.text, error.as_ref()),
+            Err(error) => ClusterError::of_transport(action, &address.text, error.as_ref()),
         })?;
         let api = Self {
             client,
@@ -108,36 +111,36 @@ impl Api {
             applied_charts: Arc::default(),
             pages_all_lists: false,
         };
-        let (status, text) = api.get(asking, "/version", 64 * 1024).await?;
+        let (status, text) = api.get(action, "/version", 64 * 1024).await?;
         if status.is_success() || status.is_server_error() || status == StatusCode::FORBIDDEN {
             Ok(api)
         } else {
-            Err(ClusterError::of_status(asking, status.as_u16(), &text))
+            Err(ClusterError::of_status(action, status.as_u16(), &text))
         }
     }
 
-    /// Sends one request with a deadline. `asking` says in errors what was attempted.
+    /// Sends one request with a deadline. `action` describes it in errors, such as "listing the nodes".
     pub(crate) async fn ask<T>(
         &self,
-        asking: &str,
+        action: &str,
         request: impl Future<Output = kube::Result<T>>,
     ) -> Result<T, ClusterError> {
         let answer = tokio::time::timeout(self.request_time, request).await;
-        answer.map_or_else(
-            |_| Err(self.too_late(asking)),
-            |answer| answer.map_err(|e| self.with_own_limit(ClusterError::of_kube(asking, &self.address, &e))),
-        )
+        match answer {
+            Ok(answer) => answer.map_err(|e| self.with_idle_timeout(ClusterError::of_kube(action, &self.address, &e))),
+            Err(_) => Err(self.timeout_error(action)),
+        }
     }
 
-    fn too_late(&self, asking: &str) -> ClusterError {
-        ClusterError::Timeout { asking: asking.to_owned(), within: self.request_time.into() }
+    fn timeout_error(&self, action: &str) -> ClusterError {
+        ClusterError::Timeout { asking: action.to_owned(), within: self.request_time.into() }
     }
 
     /// Reports a timeout with the idle limit, if there is one. A connection error does not say which limit was exceeded.
-    fn with_own_limit(&self, error: ClusterError) -> ClusterError {
+    fn with_idle_timeout(&self, error: ClusterError) -> ClusterError {
         match (error, self.silence) {
-            (ClusterError::Timeout { asking, .. }, Some(silence)) => {
-                ClusterError::Timeout { asking, within: silence.into() }
+            (ClusterError::Timeout { asking: action, .. }, Some(silence)) => {
+                ClusterError::Timeout { asking: action, within: silence.into() }
             }
             (error, _) => error,
         }
@@ -146,48 +149,48 @@ impl Api {
     /// Like `ask`, but returns `None` if the object does not exist.
     pub(crate) async fn ask_for<T>(
         &self,
-        asking: &str,
+        action: &str,
         request: impl Future<Output = kube::Result<T>>,
     ) -> Result<Option<T>, ClusterError> {
-        match self.ask(asking, request).await {
+        match self.ask(action, request).await {
             Ok(found) => Ok(Some(found)),
             Err(error) if error.is_absent() => Ok(None),
             Err(error) => Err(error),
         }
     }
 
-    /// Requests any path, and returns the status and the text, whatever the status is. An answer of more than `longest`
+    /// Requests any path, and returns the status and the text, whatever the status is. An answer of more than `max_bytes`
     /// bytes is an error.
     pub(crate) async fn get(
         &self,
-        asking: &str,
+        action: &str,
         path: &str,
-        longest: usize,
+        max_bytes: usize,
     ) -> Result<(StatusCode, String), ClusterError> {
-        let (status, bytes) = self.send(asking, Request::get(path).body(Body::empty()), longest).await?;
+        let (status, bytes) = self.send(action, Request::get(path).body(Body::empty()), max_bytes).await?;
         Ok((status, String::from_utf8_lossy(&bytes).into_owned()))
     }
 
     /// Like `get`, for any request and any answer.
     pub(crate) async fn send(
         &self,
-        asking: &str,
+        action: &str,
         request: http::Result<Request<Body>>,
-        longest: usize,
+        max_bytes: usize,
     ) -> Result<(StatusCode, Vec<u8>), ClusterError> {
         let request =
-            request.map_err(|e| ClusterError::Unreadable { asking: asking.to_owned(), why: e.to_string() })?;
+            request.map_err(|e| ClusterError::Unreadable { asking: action.to_owned(), why: e.to_string() })?;
         let answer = async {
             let response =
-                self.client.send(request).await.map_err(|e| ClusterError::of_kube(asking, &self.address, &e))?;
+                self.client.send(request).await.map_err(|e| ClusterError::of_kube(action, &self.address, &e))?;
             let status = response.status();
-            let body = Limited::new(response.into_body(), longest).collect().await;
-            let bytes = body.map_err(|e| ClusterError::of_transport(asking, &self.address, e.as_ref()))?.to_bytes();
+            let body = Limited::new(response.into_body(), max_bytes).collect().await;
+            let bytes = body.map_err(|e| ClusterError::of_transport(action, &self.address, e.as_ref()))?.to_bytes();
             Ok((status, bytes.into()))
         };
         match tokio::time::timeout(self.request_time, answer).await {
-            Ok(answer) => answer.map_err(|error| self.with_own_limit(error)),
-            Err(_) => Err(self.too_late(asking)),
+            Ok(answer) => answer.map_err(|error| self.with_idle_timeout(error)),
+            Err(_) => Err(self.timeout_error(action)),
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::gather::Missing;
 use crate::{Api, ClusterError, Kubeconfig};
 
 /// The facts that depend on Helm's records, by their names in rules.
-const OF_HELM: [&str; 4] =
+const HELM_FACTS: [&str; 4] =
     ["users.releases", "objects.releases", "objects.pending_releases", "objects.failed_releases"];
 
 impl Api {
@@ -24,23 +24,23 @@ impl Api {
     ) -> Result<(Facts, Vec<String>), ClusterError> {
         let mut api = self.clone();
         api.pages_all_lists = true;
-        let (mut missing, mut of_objects) = (Missing::default(), Missing::default());
-        let of_cluster = async {
+        let (mut missing, mut missing_objects) = (Missing::default(), Missing::default());
+        let read_cluster = async {
             // No rule uses the cluster's domain.
             let (cluster, nodes, _) = api.cluster_facts(None, file.server_ca(), "cluster.local", &mut missing).await?;
             Ok::<_, ClusterError>((cluster, api.reported_nodes(&nodes, &mut missing).await))
         };
-        let of_rest =
-            async { Ok(tokio::join!(api.inventory(more_kinds, now, &mut of_objects), api.helm_releases(now))) };
-        let ((cluster, nodes), (inventory, helm)) = tokio::try_join!(Box::pin(of_cluster), Box::pin(of_rest))?;
+        let read_objects =
+            async { Ok(tokio::join!(api.inventory(more_kinds, now, &mut missing_objects), api.helm_releases(now))) };
+        let ((cluster, nodes), (inventory, helm)) = tokio::try_join!(Box::pin(read_cluster), Box::pin(read_objects))?;
         let mut objects = ObjectFacts::Read(Box::new(inventory));
         objects.set_helm(helm.unwrap_or_else(|error| {
-            OF_HELM.iter().for_each(|fact| missing.add(fact, &error));
+            HELM_FACTS.iter().for_each(|fact| missing.add(fact, &error));
             HelmReleases::default()
         }));
 
         let (unread, mut denied) =
-            ([missing.unread, of_objects.unread].concat(), [missing.denied, of_objects.denied].concat());
+            ([missing.unread, missing_objects.unread].concat(), [missing.denied, missing_objects.denied].concat());
         denied.sort();
         denied.dedup();
         let view = ApiView { context: file.context().to_owned(), server: file.server().to_owned(), nodes, denied };

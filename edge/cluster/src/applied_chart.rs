@@ -9,7 +9,7 @@ use kube::ResourceExt as _;
 use kube::client::Body;
 use kube::core::DynamicObject;
 
-use crate::chart_values::written_in;
+use crate::chart_values::inline_values;
 use crate::charts::{floats, path_on_servers, spec};
 use crate::helm_records::Revision;
 use crate::{Api, ClusterError};
@@ -23,8 +23,9 @@ impl Api {
         chart: &DynamicObject,
         newest: &Revision,
     ) -> Result<Option<String>, ClusterError> {
-        let both = format!("{:?}", (chart.uid(), chart.metadata.generation, &newest.secret.uid));
-        if self.applied_charts.lock().await.contains(&both) || !spec(chart, "chartContent").is_empty() {
+        // Changes when the HelmChart is edited, or when Helm writes a new record.
+        let cache_key = format!("{:?}", (chart.uid(), chart.metadata.generation, &newest.secret.uid));
+        if self.applied_charts.lock().await.contains(&cache_key) || !spec(chart, "chartContent").is_empty() {
             return Ok(None);
         }
         let Some(record) = self.helm_record(newest).await? else { return Ok(None) };
@@ -32,15 +33,15 @@ impl Api {
             Some(path) => self.version_in(path, &record).await,
             None => version_from_repository(chart).map(str::to_owned),
         };
-        let differs = match wanted.filter(|wanted| !is_same_version(wanted, &record.version)) {
+        let difference = match wanted.filter(|wanted| !is_same_version(wanted, &record.version)) {
             Some(wanted) => Some(format!("the Helm release has chart version {} instead of {wanted}", record.version)),
             None if path_on_servers(chart).is_some() => self.missing_value(chart, &record).await?,
             None => None,
         };
-        if differs.is_none() {
-            self.applied_charts.lock().await.insert(both);
+        if difference.is_none() {
+            self.applied_charts.lock().await.insert(cache_key);
         }
-        Ok(differs)
+        Ok(difference)
     }
 
     /// The version of a chart archive on the servers. The file name can be misleading, so a mismatch is verified in the archive itself.
@@ -53,18 +54,20 @@ impl Api {
         answer.ok().and_then(|(_, bytes)| Some(ChartArchive::read(&bytes)?.version)).or(by_name)
     }
 
-    /// Many K3s releases keep the same chart, and change only an image in its values.
+    /// The first value of the HelmChart that the release lacks, as a clause. Comparing versions is not enough: many K3s releases
+    /// keep the same chart, and change only an image in its values.
     async fn missing_value(&self, chart: &DynamicObject, record: &HelmRecord) -> Result<Option<String>, ClusterError> {
         let configs = self.chart_configs().await?;
-        let of_user =
+        let user_values =
             match configs.iter().find(|it| (it.namespace(), it.name_any()) == (chart.namespace(), chart.name_any())) {
                 Some(config) => self.settings_of(config).await,
                 None => Some(ChartSettings::default()),
             };
-        let own = written_in(chart).filter(|_| chart.data.pointer("/spec/valuesSecrets").is_none());
+        let wanted_values =
+            if chart.data.pointer("/spec/valuesSecrets").is_some() { None } else { inline_values(chart) };
         let set = chart.data.pointer("/spec/set").map(ChartSettings::of).unwrap_or_default();
-        Ok(own.zip(of_user).and_then(|(own, of_user)| {
-            let key = own.first_missing_in(&record.settings, &of_user.overruled_by(set))?;
+        Ok(wanted_values.zip(user_values).and_then(|(wanted_values, user_values)| {
+            let key = wanted_values.first_missing_in(&record.settings, &user_values.overruled_by(set))?;
             Some(format!("the value of {key} in the Helm release differs from the HelmChart"))
         }))
     }

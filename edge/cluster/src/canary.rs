@@ -1,3 +1,5 @@
+//! Runs a canary pod: a pod that does nothing, and so verifies only that a node can start pods.
+
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
@@ -11,11 +13,11 @@ use crate::{Api, CanaryTime, ClusterError, canary_pod};
 /// The interval at which the state of the pod is read.
 const POLL: Duration = Duration::from_millis(100);
 /// How long the API may take to report why the pod has not started.
-const REASON: Duration = Duration::from_secs(3);
+const REASON_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the kubelet may take to stop the pod. After that the pod is deleted without waiting for the kubelet.
-const STOPPED: Duration = Duration::from_secs(5);
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the pod may then take to disappear from the API.
-const GONE: Duration = Duration::from_secs(5);
+const DELETE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The progress of a canary pod. Each step verifies another component: the scheduler, then the kubelet and containerd with its
 /// network, and finally the path from the API server through the kubelet to the runtime, which is needed to read the pod's log.
@@ -58,7 +60,7 @@ impl Api {
     pub(crate) async fn start_canary_named(
         &self,
         name: &str,
-        place: (&str, &str),
+        node_and_image: (&str, &str),
         class: Option<&str>,
         within: Duration,
     ) -> CanaryOutcome {
@@ -68,8 +70,8 @@ impl Api {
             return outcome;
         }
         let deadline = Instant::now() + within;
-        if timeout_at(deadline, self.watch_canary(name, place, class, &mut outcome)).await.is_err() {
-            let reason = tokio::time::timeout(REASON, self.kubelet_reason(name)).await.ok().flatten();
+        if timeout_at(deadline, self.watch_canary(name, node_and_image, class, &mut outcome)).await.is_err() {
+            let reason = tokio::time::timeout(REASON_TIMEOUT, self.kubelet_reason(name)).await.ok().flatten();
             let last = reason.map_or_else(
                 || outcome.message.clone(),
                 |reason| format!("{}; the kubelet reports: {reason}", outcome.message),
@@ -100,16 +102,22 @@ impl Api {
         outcome: &mut CanaryOutcome,
     ) {
         let pods = self.pods_of_kube_system();
-        let asking = format!("creating the Pod kube-system/{name}");
+        let action = format!("creating the Pod kube-system/{name}");
         "the API has not responded to the request to create it".clone_into(&mut outcome.message);
-        let with_volume = |mut pod| class.map_or(Ok(()), |class| mount_volume(&mut pod, class)).map(|()| pod);
+        let with_volume = |mut pod: Pod| match class {
+            Some(class) => mount_volume(&mut pod, class).map(|()| pod),
+            None => Ok(pod),
+        };
         // Try again after a refusal: in a cluster that has just started, the default service account may not exist yet.
         for resources in canary_pod::resources().iter().cycle() {
             let manifest = match canary_pod::manifest(name, node, image, resources).and_then(with_volume) {
                 Ok(manifest) => manifest,
-                Err(error) => return outcome.message = format!("{asking}: {error}"),
+                Err(error) => {
+                    outcome.message = format!("{action}: {error}");
+                    return;
+                }
             };
-            match self.ask(&asking, pods.create(&PostParams::default(), &manifest)).await {
+            match self.ask(&action, pods.create(&PostParams::default(), &manifest)).await {
                 // With 409 the pod exists already: an earlier attempt succeeded, but its answer was lost.
                 Ok(_) | Err(ClusterError::Status { status: 409, .. }) => break,
                 Err(error) => outcome.message = error.to_string(),
@@ -117,19 +125,19 @@ impl Api {
             sleep(POLL).await;
         }
         "its state has not been read yet".clone_into(&mut outcome.message);
-        let asking = format!("reading the Pod kube-system/{name}");
+        let action = format!("reading the Pod kube-system/{name}");
         loop {
-            match self.ask(&asking, pods.get(name)).await {
+            match self.ask(&action, pods.get(name)).await {
                 Ok(pod) => {
-                    let now = canary_pod::progress(&pod);
-                    outcome.scheduled |= now.scheduled;
-                    outcome.running |= now.running;
-                    outcome.ready |= now.ready;
-                    outcome.message = now.message;
-                    if now.failed {
+                    let progress = canary_pod::progress(&pod);
+                    outcome.scheduled |= progress.scheduled;
+                    outcome.running |= progress.running;
+                    outcome.ready |= progress.ready;
+                    outcome.message = progress.message;
+                    if progress.failed {
                         return;
                     }
-                    if now.ready {
+                    if progress.ready {
                         match self.canary_log(name).await {
                             Ok(()) => {
                                 outcome.answered = true;
@@ -147,25 +155,25 @@ impl Api {
     }
 
     async fn canary_log(&self, name: &str) -> Result<(), ClusterError> {
-        let asking = format!("reading the log of the Pod kube-system/{name}");
+        let action = format!("reading the log of the Pod kube-system/{name}");
         let path = format!("/api/v1/namespaces/kube-system/pods/{name}/log?tailLines=1");
-        let (status, text) = self.get(&asking, &path, 64 * 1024).await?;
-        if status.is_success() { Ok(()) } else { Err(ClusterError::of_status(&asking, status.as_u16(), &text)) }
+        let (status, text) = self.get(&action, &path, 64 * 1024).await?;
+        if status.is_success() { Ok(()) } else { Err(ClusterError::of_status(&action, status.as_u16(), &text)) }
     }
 
     /// Deletes the pod, and returns whether it existed. With a grace period of one second, the object disappears only
     /// after the kubelet has stopped the container. If the kubelet does not do that in time, the object is deleted
-    /// without it.
+    /// without it. This works for any pod in `kube-system`, so spare pods are removed with it too.
     pub(crate) async fn remove_canary(&self, name: &str) -> Result<bool, ClusterError> {
         let pods = self.pods_of_kube_system();
-        let asking = format!("deleting the Pod kube-system/{name}");
+        let action = format!("deleting the Pod kube-system/{name}");
         let grace = |seconds| DeleteParams::background().grace_period(seconds);
-        if self.ask_for(&asking, pods.delete(name, &grace(1))).await?.is_none() {
+        if self.ask_for(&action, pods.delete(name, &grace(1))).await?.is_none() {
             return Ok(false);
         }
-        if self.wait_until_gone(&pods, name, STOPPED).await.is_err() {
-            self.ask_for(&asking, pods.delete(name, &grace(0))).await?;
-            self.wait_until_gone(&pods, name, GONE).await?;
+        if self.wait_until_gone(&pods, name, STOP_TIMEOUT).await.is_err() {
+            self.ask_for(&action, pods.delete(name, &grace(0))).await?;
+            self.wait_until_gone(&pods, name, DELETE_TIMEOUT).await?;
         }
         Ok(true)
     }
@@ -176,14 +184,16 @@ impl Api {
         name: &str,
         within: Duration,
     ) -> Result<(), ClusterError> {
-        let asking = format!("waiting until the Pod kube-system/{name} is gone");
+        let action = format!("waiting until the Pod kube-system/{name} is gone");
         let deadline = Instant::now() + within;
         loop {
-            match timeout_at(deadline, self.ask_for(&asking, pods.get_metadata_opt(name))).await {
+            match timeout_at(deadline, self.ask_for(&action, pods.get_metadata_opt(name))).await {
                 Ok(Ok(None | Some(None))) => return Ok(()),
                 Ok(_) if Instant::now() < deadline => sleep(POLL).await,
                 Ok(Err(error)) => return Err(error),
-                Ok(Ok(Some(Some(_)))) | Err(_) => return Err(ClusterError::Timeout { asking, within: within.into() }),
+                Ok(Ok(Some(Some(_)))) | Err(_) => {
+                    return Err(ClusterError::Timeout { asking: action, within: within.into() });
+                }
             }
         }
     }

@@ -1,3 +1,5 @@
+//! The name and manifest of the canary pod, which verifies that a node can start pods, and the startup progress of any pod.
+
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use serde_json::{Value, json};
 
@@ -28,10 +30,10 @@ pub(crate) fn name((run, when): (&str, CanaryTime)) -> String {
 /// The resource settings to try, in order, until the cluster admits the pod. A quota may require limits. A LimitRange may require
 /// larger requests, and fills in its defaults if the pod has none.
 pub(crate) fn resources() -> [Value; 3] {
-    let least = json!({ "cpu": "1m", "memory": "4Mi" });
+    let minimal = json!({ "cpu": "1m", "memory": "4Mi" });
     [
-        json!({ "requests": least }),
-        json!({ "requests": least, "limits": { "cpu": "100m", "memory": "32Mi" } }),
+        json!({ "requests": minimal }),
+        json!({ "requests": minimal, "limits": { "cpu": "100m", "memory": "32Mi" } }),
         json!({}),
     ]
 }
@@ -86,26 +88,24 @@ pub(crate) struct Progress {
 pub(crate) fn progress(pod: &Pod) -> Progress {
     let status = pod.status.clone().unwrap_or_default();
     let condition = |kind: &str| status.conditions.iter().flatten().find(|condition| condition.type_ == kind);
-    let holds = |kind: &str| condition(kind).is_some_and(|condition| condition.status == "True");
+    let is_true = |kind: &str| condition(kind).is_some_and(|condition| condition.status == "True");
     let phase = status.phase.as_deref().unwrap_or_default();
     let container = status.container_statuses.iter().flatten().next();
     let waiting = container.and_then(|c| c.state.as_ref()).and_then(|state| state.waiting.as_ref());
     let waiting_for = waiting.and_then(|waiting| waiting.reason.as_deref()).unwrap_or_default();
-    let scheduled = holds("PodScheduled");
+    let scheduled = is_true("PodScheduled");
     let message = end_of_container(container)
         .or_else(|| waiting.map(|waiting| explanation(waiting.reason.as_ref(), waiting.message.as_ref())))
-        .or_else(|| {
-            (!scheduled)
-                .then(|| condition("PodScheduled"))
-                .flatten()
-                .map(|c| explanation(c.reason.as_ref(), c.message.as_ref()))
+        .or_else(|| match condition("PodScheduled") {
+            Some(c) if !scheduled => Some(explanation(c.reason.as_ref(), c.message.as_ref())),
+            _ => None,
         })
         .or_else(|| status.message.clone())
         .unwrap_or_default();
     Progress {
         scheduled,
         running: phase == "Running",
-        ready: holds("Ready"),
+        ready: is_true("Ready"),
         failed: matches!(phase, "Failed" | "Succeeded")
             || matches!(waiting_for, "ErrImageNeverPull" | "InvalidImageName"),
         message,

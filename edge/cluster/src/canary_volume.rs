@@ -14,7 +14,7 @@ use crate::{Api, ClusterError, Read};
 const VOLUME: &str = "data";
 const POLL: Duration = Duration::from_millis(500);
 /// K3s' provisioner starts a pod to delete a directory.
-const REMOVAL: Duration = Duration::from_secs(60);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug)]
 pub struct VolumeFailure {
@@ -63,8 +63,8 @@ impl Api {
         if outcome.ready {
             return Ok(self.remove_canary_volume(run).await.map(drop)?);
         }
-        let helper = self.helper_of(&claim_name(run)).await;
-        let failure = match helper.as_ref().filter(|pod| !containers(pod).any(has_run)) {
+        let provisioner_pod = self.provisioner_pod_of(&claim_name(run)).await;
+        let failure = match provisioner_pod.as_ref().filter(|pod| !containers(pod).any(has_run)) {
             Some(pod) => {
                 let name = format!("kube-system/{}", pod.name_any());
                 let why =
@@ -78,15 +78,15 @@ impl Api {
         };
         // The next attempt, or the end of the run, tries again.
         let _ = self.remove_canary_volume(run).await;
-        if let Some(helper) = helper {
+        if let Some(provisioner_pod) = provisioner_pod {
             // The provisioner would leave its helper pod behind if K3s were stopped while it is still waiting.
-            let _ = self.remove_canary(&helper.name_any()).await;
+            let _ = self.remove_canary(&provisioner_pod.name_any()).await;
         }
         Err(failure)
     }
 
     /// The pod with which local-path creates the directory of this claim.
-    async fn helper_of(&self, claim: &str) -> Option<Pod> {
+    async fn provisioner_pod_of(&self, claim: &str) -> Option<Pod> {
         let claims = kube::Api::<PersistentVolumeClaim>::namespaced(self.client.clone(), "kube-system");
         let uid = self.ask("reading a claim", claims.get(claim)).await.ok()?.uid()?;
         self.ask("reading a pod", self.pods_of_kube_system().get(&format!("helper-pod-create-pvc-{uid}"))).await.ok()
@@ -94,19 +94,19 @@ impl Api {
 
     /// Waits until the pod, its claim and its volume are gone. Returns whether one of them existed.
     pub async fn remove_canary_volume(&self, run: &str) -> Result<bool, ClusterError> {
-        let (claim, deadline) = (claim_name(run), Instant::now() + REMOVAL);
-        let asking = format!("waiting until the claim kube-system/{claim} and its volume are deleted");
+        let (claim, deadline) = (claim_name(run), Instant::now() + REMOVAL_TIMEOUT);
+        let action = format!("waiting until the claim kube-system/{claim} and its volume are deleted");
         let claims = kube::Api::<PersistentVolumeClaim>::namespaced(self.client.clone(), "kube-system");
         let volumes = kube::Api::<PersistentVolume>::all(self.client.clone());
-        let is_own = |it: &PersistentVolume| {
+        let is_bound_to_claim = |it: &PersistentVolume| {
             it.spec.as_ref().and_then(|it| it.claim_ref.as_ref()?.name.as_ref()) == Some(&claim)
         };
         let mut existed = self.remove_canary(&pod_name(run)).await?;
-        while self.ask_for(&asking, claims.get(&claim)).await?.is_some()
-            || self.list_cached(Read::PersistentVolumes, &volumes).await?.iter().any(is_own)
+        while self.ask_for(&action, claims.get(&claim)).await?.is_some()
+            || self.list_cached(Read::PersistentVolumes, &volumes).await?.iter().any(is_bound_to_claim)
         {
             if Instant::now() >= deadline {
-                return Err(ClusterError::Timeout { asking, within: REMOVAL.into() });
+                return Err(ClusterError::Timeout { asking: action, within: REMOVAL_TIMEOUT.into() });
             }
             existed = true;
             sleep(POLL).await;

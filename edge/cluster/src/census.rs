@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use crate::{Api, ClusterError};
 
 /// How many kinds are listed at the same time. With SQLite, each list may wait a second for the API server's cache.
-const AT_ONCE: usize = 12;
+const MAX_CONCURRENT_LISTS: usize = 12;
 const PAGE: u32 = 500;
 /// A CRD with its schema can be a megabyte in size.
 const SMALL_PAGE: u32 = 20;
@@ -30,7 +30,7 @@ impl Api {
         let mut census = Census { rights: self.rights_of_system_roles().await?, ..Census::default() };
         let mut lists = JoinSet::new();
         for (resource, (listed_as, versions)) in kinds {
-            if lists.len() >= AT_ONCE {
+            if lists.len() >= MAX_CONCURRENT_LISTS {
                 census.kinds.extend(lists.join_next().await.and_then(Result::ok).transpose()?);
             }
             let api = self.clone();
@@ -53,20 +53,18 @@ impl Api {
         // Pods serve these groups, such as that of metrics-server, and a clone has none.
         let services = kube::Api::<APIService>::all(self.client.clone());
         let services = self.ask("listing the API services", services.list(&ListParams::default())).await?;
-        let of_pods: Vec<String> =
+        let aggregated_groups: Vec<String> =
             services.into_iter().filter_map(|api| api.spec.filter(|spec| spec.service.is_some())?.group).collect();
-        for group in discovery.groups().filter(|group| !of_pods.iter().any(|name| name == group.name())) {
+        for group in discovery.groups().filter(|group| !aggregated_groups.iter().any(|name| name == group.name())) {
             let served = group.versions().flat_map(|version| group.versioned_resources(version));
             // The API server generates ComponentStatus objects on request. They are not stored.
-            for (kind, _) in
-                served.filter(|(kind, can)| can.supports_operation(LIST) && kind.plural != "componentstatuses")
-            {
+            for (kind, _) in served.filter(|(kind, capabilities)| {
+                capabilities.supports_operation(LIST) && kind.plural != "componentstatuses"
+            }) {
                 let version = kind.version.clone();
-                kinds
-                    .entry(Resource::new(&kind.group, &kind.plural))
-                    .or_insert((kind, BTreeSet::new()))
-                    .1
-                    .insert(version);
+                let (_, versions) =
+                    kinds.entry(Resource::new(&kind.group, &kind.plural)).or_insert((kind, BTreeSet::new()));
+                versions.insert(version);
             }
         }
         Ok(kinds)
@@ -79,8 +77,8 @@ impl Api {
         self.each_object("listing the custom resource definitions", SMALL_PAGE, list, |definition| {
             let spec = definition.spec;
             let served = || spec.versions.iter().filter(|version| version.served);
-            let Some(stored) = served().max_by_key(|version| version.storage) else { return };
-            let kind = GroupVersionKind::gvk(&spec.group, &stored.name, &spec.names.kind);
+            let Some(storage_version) = served().max_by_key(|version| version.storage) else { return };
+            let kind = GroupVersionKind::gvk(&spec.group, &storage_version.name, &spec.names.kind);
             let listed_as = ApiResource::from_gvk_with_plural(&kind, &spec.names.plural);
             let versions = served().map(|version| version.name.clone()).collect();
             kinds.insert(Resource::new(&spec.group, &spec.names.plural), (listed_as, versions));
@@ -122,25 +120,26 @@ impl Api {
         Ok(found)
     }
 
-    /// Passes each object of a list to `take`. Only one page is in memory at a time.
+    /// Passes each object of a list to `visit`. Only one page is in memory at a time.
     async fn each_object<K: Clone, Page: Future<Output = kube::Result<ObjectList<K>>>>(
         &self,
-        asking: &str,
+        action: &str,
         mut size: u32,
         list: impl Fn(ListParams) -> Page,
-        mut take: impl FnMut(K),
+        mut visit: impl FnMut(K),
     ) -> Result<(), ClusterError> {
         let mut next = Some(ListParams::default().limit(size));
-        while let Some(wanted) = next {
-            let page = match self.ask(asking, list(wanted.clone())).await {
+        while let Some(params) = next {
+            let page = match self.ask(action, list(params.clone())).await {
                 // Helm's records are so large that a full page may time out.
                 Err(ClusterError::Timeout { .. }) if size > SMALL_PAGE => {
-                    (size, next) = (SMALL_PAGE, Some(wanted.limit(SMALL_PAGE)));
+                    size = SMALL_PAGE;
+                    next = Some(params.limit(SMALL_PAGE));
                     continue;
                 }
                 page => page?,
             };
-            page.items.into_iter().for_each(&mut take);
+            page.items.into_iter().for_each(&mut visit);
             let token = page.metadata.continue_.filter(|token| !token.is_empty());
             next = token.map(|token| ListParams::default().limit(size).continue_token(&token));
         }

@@ -1,4 +1,7 @@
-//! The HelmChartConfigs with which a run keeps K3s from uninstalling its own charts (ADR 0052).
+//! Keeps K3s from uninstalling its own charts during a run (ADR 0052).
+//!
+//! By default, the Helm controller uninstalls a failed release and installs it again. A *guard* is a temporary HelmChartConfig that
+//! sets `failurePolicy: abort` instead.
 
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, PostParams, Preconditions};
@@ -33,8 +36,8 @@ impl Api {
             let mut config =
                 DynamicObject::new(name, &config_kind()).data(json!({ "spec": { "failurePolicy": "abort" } }));
             config.labels_mut().insert(MANAGED_BY.to_owned(), "belay".to_owned());
-            let asking = format!("creating the HelmChartConfig {namespace}/{name}");
-            match self.ask(&asking, self.configs_in(namespace).create(&PostParams::default(), &config)).await {
+            let action = format!("creating the HelmChartConfig {namespace}/{name}");
+            match self.ask(&action, self.configs_in(namespace).create(&PostParams::default(), &config)).await {
                 Ok(_) | Err(ClusterError::Status { status: 409, .. }) => {}
                 Err(error) => return Err(error),
             }
@@ -52,8 +55,8 @@ impl Api {
         for config in self.all_chart_configs().await?.iter().filter(|it| is_guard(it) && full_name(it) == chart) {
             let unchanged = Preconditions { uid: config.uid(), resource_version: config.resource_version() };
             let (configs, name) = (self.configs_in(&config.namespace().unwrap_or_default()), config.name_any());
-            let asking = format!("deleting the HelmChartConfig {chart}");
-            self.ask_for(&asking, configs.delete(&name, &DeleteParams::default().preconditions(unchanged))).await?;
+            let action = format!("deleting the HelmChartConfig {chart}");
+            self.ask_for(&action, configs.delete(&name, &DeleteParams::default().preconditions(unchanged))).await?;
         }
         Ok(())
     }

@@ -77,9 +77,10 @@ fn chart_job(job: &Job, pods: &[Pod]) -> ChartJob {
     let (namespace, name) = (job.namespace().unwrap_or_default(), job.name_any());
     let of_job = |pod: &&Pod| pod.namespace().as_ref() == Some(&namespace) && pod.labels().get(JOB) == Some(&name);
     // The job that this one replaced had the same name. Its pod keeps running for 30 s, and exits with an error if it is killed.
-    let is_own = |pod: &&Pod| pod.owner_references().iter().all(|owner| Some(&owner.uid) == job.metadata.uid.as_ref());
+    let is_owned_by_job =
+        |pod: &&Pod| pod.owner_references().iter().all(|owner| Some(&owner.uid) == job.metadata.uid.as_ref());
     let containers = || {
-        let statuses = pods.iter().filter(of_job).filter(is_own).filter_map(|pod| pod.status.as_ref());
+        let statuses = pods.iter().filter(of_job).filter(is_owned_by_job).filter_map(|pod| pod.status.as_ref());
         statuses.filter_map(|status| status.container_statuses.as_ref()).flatten()
     };
     // The job counts the pods that have failed permanently. The last of them may still exist, and its containers are then counted
@@ -96,12 +97,12 @@ fn chart_job(job: &Job, pods: &[Pod]) -> ChartJob {
 /// How often a container has exited with an error. Its last exit counts in addition to the restarts, until it is restarted.
 fn failures(container: &ContainerStatus) -> u32 {
     let restarts = u32::try_from(container.restart_count).unwrap_or(0);
-    let now = container.state.as_ref();
-    let ended = now.and_then(|state| state.terminated.as_ref()).or_else(|| {
-        let is_waiting = now.is_some_and(|state| state.waiting.is_some());
-        container.last_state.as_ref().filter(|_| is_waiting)?.terminated.as_ref()
+    let current_state = container.state.as_ref();
+    let last_exit = current_state.and_then(|state| state.terminated.as_ref()).or_else(|| {
+        let is_waiting = current_state.is_some_and(|state| state.waiting.is_some());
+        if is_waiting { container.last_state.as_ref()?.terminated.as_ref() } else { None }
     });
-    restarts.saturating_add(u32::from(ended.is_some_and(|end| end.exit_code != 0)))
+    restarts.saturating_add(u32::from(last_exit.is_some_and(|end| end.exit_code != 0)))
 }
 
 fn waiting_reason(container: &ContainerStatus) -> Option<String> {

@@ -31,9 +31,10 @@ impl Api {
         let facts = |chart: &DynamicObject| Chart {
             name: full_name(chart),
             floats: floats(chart),
-            job_image: container(job_of(chart, &jobs))
-                .filter(|_| spec(chart, "jobImage").is_empty())
-                .and_then(|it| it.image.clone()),
+            job_image: match spec(chart, "jobImage") {
+                "" => container(job_of(chart, &jobs)).and_then(|it| it.image.clone()),
+                _ => None,
+            },
             release: is_managed(chart).then(|| format!("{}/{}", target_namespace(chart), chart.name_any())),
             failure_policy: is_managed(chart).then(|| failure_policy(chart, &configs).to_owned()),
             packaged: Chart::is_packaged(&full_name(chart), spec(chart, "chart")),
@@ -65,12 +66,13 @@ impl Api {
                     state.error = record.description;
                 }
             }
-            match newest.filter(|_| job.is_none() || state.ended_job.is_some()) {
-                Some(newest) if state.bad_record.is_some() => {
+            let is_job_over = job.is_none() || state.ended_job.is_some();
+            if is_job_over && let Some(newest) = newest {
+                if state.bad_record.is_some() {
                     state.error = self.helm_record(newest).await?.map(|it| it.description).unwrap_or_default();
+                } else {
+                    state.unapplied = self.unapplied(chart, newest).await?;
                 }
-                Some(newest) => state.unapplied = self.unapplied(chart, newest).await?,
-                None => {}
             }
             states.push(state);
         }
@@ -107,15 +109,15 @@ fn state(chart: &DynamicObject, job: Option<&Job>, newest: Option<&Revision>) ->
     let (namespace, name, source) = (chart.namespace().unwrap_or_default(), chart.name_any(), spec(chart, "chart"));
 
     let is_done = job.is_some_and(|job| has_condition(job, "Complete"));
-    let of_job = variable(job, "CHART");
+    let chart_of_job = variable(job, "CHART");
     ChartState {
         name: full_name(chart),
         job: format!("{namespace}/{INSTALL_PREFIX}{name}"),
         is_on_servers: path_on_servers(chart).is_some(),
         // For a chart from a repository, the controller adds the repository's name as a prefix.
-        has_old_job: of_job.is_some_and(|of_job| !of_job.ends_with(source)),
+        has_old_job: chart_of_job.is_some_and(|chart_of_job| !chart_of_job.ends_with(source)),
         bad_record: newest.filter(|it| is_done && it.status != DEPLOYED).map(|it| it.status.clone()),
-        ended_job: job.filter(|_| is_done).and_then(|job| job.uid()),
+        ended_job: if is_done { job.and_then(|job| job.uid()) } else { None },
         has_unfinished_job: job.is_some() && !is_done,
         ..ChartState::default()
     }
@@ -148,6 +150,7 @@ pub(crate) fn floats(chart: &DynamicObject) -> bool {
     spec(chart, "chartContent").is_empty() && has_versions && !is_exact
 }
 
+/// A string field of the object's `spec`; empty if it is not set.
 pub(crate) fn spec<'a>(chart: &'a DynamicObject, field: &str) -> &'a str {
     chart.data.get("spec").and_then(|spec| spec.get(field)).and_then(Value::as_str).unwrap_or_default().trim()
 }
@@ -169,6 +172,7 @@ pub(crate) fn job_of<'a>(chart: &DynamicObject, jobs: &'a [Job]) -> Option<&'a J
     jobs.iter().find(|job| job.namespace() == chart.namespace() && job.name_any() == name)
 }
 
+/// The value of an environment variable in the job's container.
 pub(crate) fn variable<'a>(job: Option<&'a Job>, name: &str) -> Option<&'a str> {
     container(job)?.env.iter().flatten().find(|it| it.name == name)?.value.as_deref()
 }

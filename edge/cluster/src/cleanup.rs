@@ -1,3 +1,5 @@
+//! Removes the temporary objects that a run may have left in the cluster.
+
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{DeleteParams, ListParams};
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
@@ -44,18 +46,18 @@ impl Api {
         let records = kube::Api::<DynamicObject>::all_with(self.client.clone(), &kind);
         // Read from the cache, because with kine a consistent list waits up to a second (ADR 0015). K3s before 1.28
         // does not have this kind.
-        let asking = "listing the etcd snapshot records";
-        let found = match self.ask_for(asking, records.list(&ListParams::default().match_any())).await {
+        let action = "listing the etcd snapshot records";
+        let found = match self.ask_for(action, records.list(&ListParams::default().match_any())).await {
             // This may be the first request for the kind since K3s has started. A list with a limit needs no cache.
             Err(ClusterError::Status { status: 429, .. }) => {
-                self.ask_for(asking, records.list(&ListParams::default().limit(500))).await?
+                self.ask_for(action, records.list(&ListParams::default().limit(500))).await?
             }
             found => found?,
         };
         for record in found.into_iter().flatten().filter(|record| is_failed(record, run)) {
             let name = record.metadata.name.unwrap_or_default();
-            let asking = format!("deleting the failed snapshot's record {name}");
-            if self.ask_for(&asking, records.delete(&name, &DeleteParams::default())).await?.is_some() {
+            let action = format!("deleting the failed snapshot's record {name}");
+            if self.ask_for(&action, records.delete(&name, &DeleteParams::default())).await?.is_some() {
                 removed.push(format!("ETCDSnapshotFile {name}"));
             }
         }

@@ -1,3 +1,5 @@
+//! Finds the deprecated APIs that are in use, from the API server's metrics.
+
 use std::collections::BTreeSet;
 
 use belay_facts::DeprecatedApi;

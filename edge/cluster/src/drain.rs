@@ -30,7 +30,7 @@ impl Api {
     /// The nodes that are ready and not cordoned. Taints are evaluated separately for each pod.
     pub async fn open_nodes(&self) -> Result<BTreeSet<String>, ClusterError> {
         let nodes = self.list(Read::Nodes, &self.node_objects()).await?;
-        Ok(nodes.iter().filter(|node| takes_pods(node)).map(Node::name_any).collect())
+        Ok(nodes.iter().filter(|node| accepts_pods(node)).map(Node::name_any).collect())
     }
 
     /// Whether anybody has cordoned the node.
@@ -40,12 +40,12 @@ impl Api {
 
     /// Cordons a node. Returns false, and changes nothing, if somebody else has cordoned it.
     pub async fn cordon(&self, cordon: &Cordon) -> Result<bool, ClusterError> {
-        let asking = format!("cordoning {}", cordon.node);
-        let node = self.ask(&asking, self.node_objects().get(&cordon.node)).await?;
+        let action = format!("cordoning {}", cordon.node);
+        let node = self.ask(&action, self.node_objects().get(&cordon.node)).await?;
         if is_cordoned(&node) && cordon_of(&node).is_none() {
             return Ok(false);
         }
-        self.set_cordon(&asking, &node, Some(cordon)).await.map(|()| true)
+        self.set_cordon(&action, &node, Some(cordon)).await.map(|()| true)
     }
 
     /// Removes Belay's cordons for which `is_over` is true, and returns them.
@@ -62,7 +62,7 @@ impl Api {
 
     /// Evicts exactly this pod, and not a replacement with the same name. A PodDisruptionBudget refuses with status 429.
     pub async fn evict(&self, pod: &NodePod) -> Result<(), ClusterError> {
-        let asking = format!("evicting the pod {}/{}", pod.namespace, pod.name);
+        let action = format!("evicting the pod {}/{}", pod.namespace, pod.name);
         // `kube` misspells `deleteOptions`, and so loses the precondition.
         let eviction = json!({
             "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": pod.name, "namespace": pod.namespace },
@@ -71,12 +71,12 @@ impl Api {
         let request = Request::post(format!("/api/v1/namespaces/{}/pods/{}/eviction", pod.namespace, pod.name))
             .header(http::header::CONTENT_TYPE, "application/json")
             .body(eviction.to_string().into_bytes())
-            .map_err(|error| ClusterError::Unreadable { asking: asking.clone(), why: error.to_string() })?;
-        self.ask_for(&asking, self.client.request::<Value>(request)).await.map(drop)
+            .map_err(|error| ClusterError::Unreadable { asking: action.clone(), why: error.to_string() })?;
+        self.ask_for(&action, self.client.request::<Value>(request)).await.map(drop)
     }
 
     /// One write sets or removes both the cordon and its annotations. It fails if somebody has changed the node since it was read.
-    async fn set_cordon(&self, asking: &str, node: &Node, cordon: Option<&Cordon>) -> Result<(), ClusterError> {
+    async fn set_cordon(&self, action: &str, node: &Node, cordon: Option<&Cordon>) -> Result<(), ClusterError> {
         let (nodes, mut node) = (self.node_objects(), node.clone());
         let annotations = json!({ RUN: cordon.map(|it| &it.run), UNTIL: cordon.map(|it| it.until.to_string()) });
         let as_belay = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
@@ -86,16 +86,17 @@ impl Api {
                 "metadata": { "resourceVersion": node.resource_version(), "annotations": annotations },
                 "spec": { "unschedulable": cordon.map(|_| true) },
             }));
-            let patched = self.ask(asking, nodes.patch(&node.name_any(), &as_belay, &patch)).await;
+            let patched = self.ask(action, nodes.patch(&node.name_any(), &as_belay, &patch)).await;
             if !matches!(patched, Err(ClusterError::Status { status: CONFLICT, .. })) || conflicts == 5 {
                 return patched.map(drop);
             }
             // A conflict usually means only that the kubelet has updated the node's status.
-            let now = self.ask(asking, nodes.get(&node.name_any())).await?;
-            if (is_cordoned(&now), cordon_of(&now)) != (is_cordoned(&node), cordon_of(&node)) {
+            let current = self.ask(action, nodes.get(&node.name_any())).await?;
+            if (is_cordoned(&current), cordon_of(&current)) != (is_cordoned(&node), cordon_of(&node)) {
                 return patched.map(drop);
             }
-            (node, conflicts) = (now, conflicts + 1);
+            node = current;
+            conflicts += 1;
         }
     }
 
@@ -108,7 +109,8 @@ fn is_cordoned(node: &Node) -> bool {
     node.spec.as_ref().and_then(|spec| spec.unschedulable).unwrap_or(false)
 }
 
-/// `kubectl uncordon` leaves the annotations in place, so they may still be there when someone else cordons the node later.
+/// Belay's cordon of this node, if any. The annotations alone do not prove one: `kubectl uncordon` leaves them in place, so they
+/// may still be there when someone else cordons the node later.
 fn cordon_of(node: &Node) -> Option<Cordon> {
     let of_others = node.managed_fields().iter().filter(|entry| entry.manager.as_deref() != Some(MANAGER));
     let mut fields = of_others.filter_map(|entry| entry.fields_v1.as_ref());
@@ -120,7 +122,7 @@ fn cordon_of(node: &Node) -> Option<Cordon> {
 }
 
 /// Kubernetes gives a node that is not ready, or under pressure, a taint of its own.
-fn takes_pods(node: &Node) -> bool {
+fn accepts_pods(node: &Node) -> bool {
     let mut taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
     !is_cordoned(node) && taints.all(|taint| !taint.key.starts_with("node.kubernetes.io/"))
 }

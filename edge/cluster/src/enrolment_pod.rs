@@ -14,7 +14,7 @@ use crate::{Api, ClusterError};
 const BUSYBOX: &str = "rancher/mirrored-library-busybox";
 /// The fallback for a K3s without the local-storage add-on, from which Belay otherwise takes the release's tag.
 const USUAL_TAG: &str = "1.37.0";
-const WITHIN: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const ON_THE_NODE: &str = r#"chroot /host /bin/sh -c "$0" belay "$@" >/dev/termination-log 2>&1"#;
 
@@ -44,19 +44,19 @@ impl Api {
         let (name, pods) = (self.create_enrolment_pod(pod, false).await?, self.enrolment_pods());
         let began = Instant::now();
         let result = loop {
-            let seen = self.ask("reading the pod", pods.get(&name)).await;
-            if let Some(result) = seen.as_ref().ok().and_then(|seen| result_of(seen, &pod.image)) {
+            let current = self.ask("reading the pod", pods.get(&name)).await;
+            if let Some(result) = current.as_ref().ok().and_then(|current| result_of(current, &pod.image)) {
                 break result;
             }
-            match seen {
+            match current {
                 Err(error) if error.is_absent() => break Err(Trouble::PodFailed("it was deleted".to_owned())),
-                _ if began.elapsed() < WITHIN => tokio::time::sleep(POLL_INTERVAL).await,
+                _ if began.elapsed() < TIMEOUT => tokio::time::sleep(POLL_INTERVAL).await,
                 Err(error) => break Err(Trouble::NoAnswer(error.to_string())),
                 Ok(_) => {
                     let events = format!("k3s kubectl -n kube-system events --for pod/{name}");
                     break Err(Trouble::PodFailed(format!(
                         "it did not finish within {} s; see `{events}`",
-                        WITHIN.as_secs()
+                        TIMEOUT.as_secs()
                     )));
                 }
             }
@@ -68,15 +68,15 @@ impl Api {
 
     /// Deletes the pods that a killed Belay process left behind.
     pub async fn remove_enrolment_pods(&self) -> Result<(), ClusterError> {
-        let own = ListParams::default().labels("app.kubernetes.io/name=belay-enrol");
+        let enrolment_labels = ListParams::default().labels("app.kubernetes.io/name=belay-enrol");
         let (pods, at_once) = (self.enrolment_pods(), DeleteParams::default().grace_period(0));
-        self.ask("deleting the pods belay-enrol-*", pods.delete_collection(&at_once, &own)).await.map(drop)
+        self.ask("deleting the pods belay-enrol-*", pods.delete_collection(&at_once, &enrolment_labels)).await.map(drop)
     }
 
     async fn create_enrolment_pod(&self, pod: &EnrolmentPod, dry_run: bool) -> Result<String, Trouble> {
         let manifest = manifest(pod).map_err(|error| Trouble::PodFailed(error.to_string()))?;
-        let how = PostParams { dry_run, ..PostParams::default() };
-        match self.ask("creating the pod", self.enrolment_pods().create(&how, &manifest)).await {
+        let params = PostParams { dry_run, ..PostParams::default() };
+        match self.ask("creating the pod", self.enrolment_pods().create(&params, &manifest)).await {
             Ok(created) => Ok(created.name_any()),
             Err(
                 ClusterError::Denied { status: 403, message, .. }
@@ -93,10 +93,10 @@ impl Api {
 
 fn busybox(server: &KubeNode, helper_pod: &str) -> String {
     let words = helper_pod.split_whitespace().filter(|word| word.contains(BUSYBOX));
-    let named = words.filter_map(|word| ImageName::parse(word.trim_matches('"'))).next();
+    let configured_image = words.filter_map(|word| ImageName::parse(word.trim_matches('"'))).next();
     let registry = server.told.iter().flatten().rfind(|setting| setting.key == "system-default-registry");
     let registry = registry.and_then(|setting| setting.values.last()).filter(|name| !name.is_empty());
-    let tag = named.as_ref().map_or(USUAL_TAG, ImageName::tag);
+    let tag = configured_image.as_ref().map_or(USUAL_TAG, ImageName::tag);
     format!("{}/{BUSYBOX}:{tag}", registry.map_or("docker.io", String::as_str))
 }
 
@@ -112,7 +112,7 @@ fn manifest(pod: &EnrolmentPod) -> serde_json::Result<Pod> {
         "spec": {
             "nodeName": pod.node,
             "restartPolicy": "Never",
-            "activeDeadlineSeconds": WITHIN.as_secs() + 30,
+            "activeDeadlineSeconds": TIMEOUT.as_secs() + 30,
             "automountServiceAccountToken": false,
             "enableServiceLinks": false,
             "hostNetwork": true,

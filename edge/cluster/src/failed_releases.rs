@@ -25,7 +25,7 @@ pub struct FailedRelease {
 }
 
 impl Api {
-    /// Returns only the failed releases of the `guarded` charts, and those that their next job would uninstall.
+    /// Returns only the failed releases of the `guarded` charts (see [`Api::guard_charts`]), and those that their next job would uninstall.
     pub async fn failed_releases(&self, guarded: &[String]) -> Result<Vec<FailedRelease>, ClusterError> {
         let (charts, revisions) = tokio::try_join!(self.helm_charts(), self.helm_revisions())?;
         let mut failed: Vec<(&DynamicObject, FailedRelease)> = charts
@@ -45,8 +45,8 @@ impl Api {
             let secrets = kube::Api::<Secret>::namespaced(self.client.clone(), namespace);
             let unchanged =
                 Preconditions { uid: record.uid.clone(), resource_version: record.resource_version.clone() };
-            let asking = format!("deleting the Secret {namespace}/{name}");
-            self.ask_for(&asking, secrets.delete(name, &DeleteParams::default().preconditions(unchanged))).await?;
+            let action = format!("deleting the Secret {namespace}/{name}");
+            self.ask_for(&action, secrets.delete(name, &DeleteParams::default().preconditions(unchanged))).await?;
         }
         Ok(())
     }
@@ -56,19 +56,19 @@ impl Api {
         self.delete_failed_revisions(release).await?;
         let Some((namespace, name)) = release.job.split_once('/') else { return Ok(()) };
         let jobs = kube::Api::<Job>::namespaced(self.client.clone(), namespace);
-        let asking = format!("deleting the job {}", release.job);
-        self.ask_for(&asking, jobs.delete(name, &DeleteParams::background())).await.map(drop)
+        let action = format!("deleting the job {}", release.job);
+        self.ask_for(&action, jobs.delete(name, &DeleteParams::background())).await.map(drop)
     }
 }
 
 fn failure_of(chart: &DynamicObject, revisions: &[Revision]) -> Option<FailedRelease> {
     let (namespace, name) = (target_namespace(chart), chart.name_any());
     Revision::newest(revisions, &namespace, &name).filter(|newest| HelmRelease::counts_as_failed(&newest.status))?;
-    let own = || revisions.iter().filter(|it| it.namespace == namespace && it.release == name);
-    let deployed = own().filter(|it| it.status == DEPLOYED).map(|it| it.number).max()?;
+    let release_revisions = || revisions.iter().filter(|it| it.namespace == namespace && it.release == name);
+    let deployed = release_revisions().filter(|it| it.status == DEPLOYED).map(|it| it.number).max()?;
     Some(FailedRelease {
         chart: full_name(chart),
         job: format!("{}/{INSTALL_PREFIX}{name}", chart.namespace()?),
-        records: own().filter(|it| it.number > deployed).map(|it| it.secret.clone()).collect(),
+        records: release_revisions().filter(|it| it.number > deployed).map(|it| it.secret.clone()).collect(),
     })
 }

@@ -33,11 +33,12 @@ impl Api {
         let mut missing = Missing::default();
         // This future has all requests in it. Without the box, each caller up to `main` would hold copies of it on the stack.
         let reading = Box::pin(self.cluster_facts(Some(node), server_ca, cluster_domain, &mut missing));
-        let (facts, _, served) = reading.await?;
-        Ok(Gathered { facts, unread: missing.unread, notes: missing.notes, served })
+        let (facts, _, certificates) = reading.await?;
+        Ok(Gathered { facts, unread: missing.unread, notes: missing.notes, served: certificates })
     }
 
-    /// Without `node`, it reads nothing about a single node, and connects only to the API.
+    /// Returns the facts, the Node objects, and the certificates of the other nodes' kubelets. Without `node`, it reads nothing
+    /// about a single node, and connects only to the API.
     pub(crate) async fn cluster_facts(
         &self,
         node: Option<&str>,
@@ -88,11 +89,13 @@ impl Api {
         };
         let nodes = nodes.unwrap_or_default();
         let others: Vec<&Node> = nodes.iter().filter(|other| other.metadata.name.as_deref() != node).collect();
-        let served = if node.is_some() { served_certificates(&others, server_ca).await } else { Ok(Vec::new()) };
-        let served = missing.or_none("cluster.nodes.certificates", served).unwrap_or_default();
+        let certificates = if node.is_some() { served_certificates(&others, server_ca).await } else { Ok(Vec::new()) };
+        let certificates = missing.or_none("cluster.nodes.certificates", certificates).unwrap_or_default();
         let password = password.and_then(|password| missing.or_none("cluster.nodes.password", password));
         let mut kube_nodes: Vec<KubeNode> = nodes.iter().map(node::node_facts).collect();
-        kube_nodes.iter_mut().filter(|kube| Some(kube.name.as_str()) == node).for_each(|kube| kube.password = password);
+        for kube in kube_nodes.iter_mut().filter(|kube| Some(kube.name.as_str()) == node) {
+            kube.password = password;
+        }
         let canary = nodes.iter().find(|n| n.metadata.name.as_deref() == node).and_then(canary_image::choose);
         let facts = ClusterFacts {
             id: id.unwrap_or_default(),
@@ -121,7 +124,7 @@ impl Api {
             hindrances: Vec::new(),
             healthy_storage: std::collections::BTreeMap::new(),
         };
-        Ok((facts, nodes, served))
+        Ok((facts, nodes, certificates))
     }
 
     async fn version(&self) -> Result<Option<K3sVersion>, ClusterError> {
@@ -136,7 +139,7 @@ impl Api {
             git_version: String,
         }
         let text = self.text(Read::Version, "/version", 64 * 1024).await?;
-        let unreadable = |why: String| ClusterError::Unreadable { asking: Read::Version.asking().to_owned(), why };
+        let unreadable = |why: String| ClusterError::Unreadable { asking: Read::Version.action().to_owned(), why };
         let info: Info = serde_json::from_str(&text).map_err(|e| unreadable(e.to_string()))?;
         Ok(info.git_version)
     }
@@ -144,7 +147,7 @@ impl Api {
     async fn dns(&self, domain: &str) -> Result<Option<DnsService>, ClusterError> {
         let read = Read::DnsService;
         let services = kube::Api::<Service>::namespaced(self.client.clone(), "kube-system");
-        let service = self.ask_for(read.asking(), services.get("kube-dns")).await;
+        let service = self.ask_for(read.action(), services.get("kube-dns")).await;
         let service = service.map_err(|error| error.with_missing_right(&read.right("")))?;
         let address = service.and_then(|service| service.spec).and_then(|spec| spec.cluster_ip);
         let address = address.filter(|address| !address.is_empty() && address != "None");
@@ -162,11 +165,11 @@ impl Api {
 
     /// Requests a path that is not an object. An answer of more than `max_size` bytes is an error.
     async fn text(&self, read: Read, path: &str, max_size: usize) -> Result<String, ClusterError> {
-        let (status, text) = self.get(read.asking(), path, max_size).await?;
+        let (status, text) = self.get(read.action(), path, max_size).await?;
         if status.is_success() {
             Ok(text)
         } else {
-            Err(ClusterError::of_status(read.asking(), status.as_u16(), &text).with_missing_right(&read.right("")))
+            Err(ClusterError::of_status(read.action(), status.as_u16(), &text).with_missing_right(&read.right("")))
         }
     }
 }

@@ -31,9 +31,10 @@ impl Revision {
 
     /// The failed revisions of the same release since it was last deployed, oldest first.
     pub(crate) fn failed_in_a_row<'a>(&self, all: &'a [Self]) -> Vec<&'a Self> {
-        let own = || all.iter().filter(|it| it.namespace == self.namespace && it.release == self.release);
-        let deployed = own().filter(|it| it.status == DEPLOYED).map(|it| it.number).max();
-        let mut failed: Vec<&Self> = own().filter(|it| it.status == "failed" && Some(it.number) > deployed).collect();
+        let release_revisions = || all.iter().filter(|it| it.namespace == self.namespace && it.release == self.release);
+        let deployed = release_revisions().filter(|it| it.status == DEPLOYED).map(|it| it.number).max();
+        let mut failed: Vec<&Self> =
+            release_revisions().filter(|it| it.status == "failed" && Some(it.number) > deployed).collect();
         failed.sort_by_key(|it| it.number);
         failed
     }

@@ -26,13 +26,13 @@ impl Api {
         let mut tally = ReleaseTally::default();
         let kinds = [(ApiResource::erase::<Secret>(&()), true), (ApiResource::erase::<ConfigMap>(&()), false)];
         for (kind, is_secret) in kinds {
-            let asking = format!("listing the {}s with Helm's releases", kind.kind);
+            let action = format!("listing the {}s with Helm's releases", kind.kind);
             // The error of a typed client might quote the data that it could not parse.
             let records = kube::Api::<DynamicObject>::all_with(self.client.clone(), &kind);
             let first = ListParams::default().labels(CURRENT).limit(PAGE);
             let mut next = Some(first.clone());
             while let Some(params) = next.take() {
-                let page = self.ask(&asking, records.list(&params)).await;
+                let page = self.ask(&action, records.list(&params)).await;
                 let page = page.map_err(|error| error.with_missing_right(&format!("list {} -A", kind.plural)))?;
                 for object in &page.items {
                     add_record(&mut tally, object, is_secret);

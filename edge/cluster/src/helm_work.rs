@@ -9,7 +9,7 @@ use crate::helm_records::Revision;
 use crate::{Api, ClusterError};
 
 /// Helm times out after five minutes by default. Anything older was left by a dead node or a killed Helm, and would never finish.
-const WORKS_FOR: SignedDuration = SignedDuration::from_mins(6);
+const MAX_HELM_DURATION: SignedDuration = SignedDuration::from_mins(6);
 /// A pod that has not started after this time is stuck.
 const STARTS_WITHIN: SignedDuration = SignedDuration::from_secs(30);
 
@@ -27,22 +27,22 @@ impl Api {
 }
 
 fn work(pods: &[Pod], revisions: &[Revision], now: Timestamp) -> Option<String> {
-    let is_within =
+    let is_recent =
         |time: &Option<Time>, limit| time.as_ref().is_some_and(|time| now.duration_since(time.0).abs() < limit);
-    let works = |pod: &&Pod| {
+    let is_running_helm = |pod: &&Pod| {
         let Some(status) = &pod.status else { return false };
         let mut running =
             status.container_statuses.iter().flatten().filter_map(|it| it.state.as_ref()?.running.as_ref());
-        running.any(|it| is_within(&it.started_at, WORKS_FOR))
-            || status.phase.as_deref() == Some("Pending") && is_within(&pod.metadata.creation_timestamp, STARTS_WITHIN)
+        running.any(|it| is_recent(&it.started_at, MAX_HELM_DURATION))
+            || status.phase.as_deref() == Some("Pending") && is_recent(&pod.metadata.creation_timestamp, STARTS_WITHIN)
     };
     let in_pod = pods
         .iter()
-        .find(works)
+        .find(is_running_helm)
         .map(|pod| format!("Helm is running in pod {}/{}", pod.namespace().unwrap_or_default(), pod.name_any()));
     let pending = revisions
         .iter()
-        .filter(|it| it.status.starts_with("pending-") && is_within(&it.secret.creation_timestamp, WORKS_FOR))
+        .filter(|it| it.status.starts_with("pending-") && is_recent(&it.secret.creation_timestamp, MAX_HELM_DURATION))
         .find(|it| !pods.iter().any(|pod| succeeded_after(pod, it)));
     in_pod.or(pending.map(|it| format!("Helm release {}/{} has the status {}", it.namespace, it.release, it.status)))
 }
@@ -52,12 +52,12 @@ fn work(pods: &[Pod], revisions: &[Revision], now: Timestamp) -> Option<String> 
 /// A container that has failed is about to run again.
 fn succeeded_after(pod: &Pod, revision: &Revision) -> bool {
     let env = || pod.spec.iter().flat_map(|it| &it.containers).flat_map(|it| it.env.iter().flatten());
-    let has = |name: &str, value: &str| env().any(|it| it.name == name && it.value.as_deref() == Some(value));
+    let has_variable = |name: &str, value: &str| env().any(|it| it.name == name && it.value.as_deref() == Some(value));
     let containers = pod.status.iter().flat_map(|it| it.container_statuses.iter().flatten());
     let mut ends = containers.filter_map(|it| it.state.as_ref()?.terminated.as_ref()?.finished_at.as_ref());
     pod.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Succeeded")
-        && has("NAME", &revision.release)
-        && has("TARGET_NAMESPACE", &revision.namespace)
+        && has_variable("NAME", &revision.release)
+        && has_variable("TARGET_NAMESPACE", &revision.namespace)
         && revision.secret.creation_timestamp.as_ref().is_some_and(|began| ends.any(|end| end > began))
 }
 
@@ -83,7 +83,7 @@ mod tests {
         assert_eq!(work(&running, &[], began).as_deref(), Some("Helm is running in pod a/job"));
         assert!(work(&[], &pending, began).unwrap().ends_with("has the status pending-upgrade"));
         assert_eq!(work(&pod(json!({ "waiting": { "reason": "CrashLoopBackOff" } })), &[], began), None);
-        assert_eq!(work(&running, &pending, began + WORKS_FOR), None);
+        assert_eq!(work(&running, &pending, began + MAX_HELM_DURATION), None);
     }
 
     #[test]

@@ -24,9 +24,9 @@ impl Api {
     pub async fn cluster_id(&self) -> Result<String, ClusterError> {
         let read = Read::KubeSystem;
         let namespaces = kube::Api::<Namespace>::all(self.client.clone());
-        let namespace = self.ask(read.asking(), namespaces.get("kube-system")).await;
+        let namespace = self.ask(read.action(), namespaces.get("kube-system")).await;
         let namespace = namespace.map_err(|error| error.with_missing_right(&read.right("")))?;
-        let missing = || ClusterError::Unreadable { asking: read.asking().to_owned(), why: "it has no UID".to_owned() };
+        let missing = || ClusterError::Unreadable { asking: read.action().to_owned(), why: "it has no UID".to_owned() };
         namespace.metadata.uid.ok_or_else(missing)
     }
 }

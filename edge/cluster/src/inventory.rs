@@ -31,10 +31,10 @@ const MAX_PAGE: usize = 128 * 1024 * 1024;
 const MANAGERS: &str = "users.managers";
 
 /// A kind, and the facts that are unknown without it, by their names in rules.
-type Wanted = (ApiResource, &'static [&'static str]);
+type KindAndFacts = (ApiResource, &'static [&'static str]);
 
-fn built_in_kinds() -> Vec<Wanted> {
-    fn of<K: Resource<DynamicType = ()>>(facts: &'static [&'static str]) -> Wanted {
+fn built_in_kinds() -> Vec<KindAndFacts> {
+    fn of<K: Resource<DynamicType = ()>>(facts: &'static [&'static str]) -> KindAndFacts {
         (ApiResource::erase::<K>(&()), facts)
     }
     const BACKENDS: &[&str] = &["objects.webhooks", "objects.definitions"];
@@ -77,12 +77,16 @@ impl Api {
         missing: &mut Missing,
     ) -> Inventory {
         let (tally, mut lists) = (Arc::new(Mutex::new(Tally::default())), JoinSet::new());
-        let mut start = |(kind, facts): Wanted| {
+        let mut start_listing = |(kind, facts): KindAndFacts| {
             let (api, tally) = (self.clone(), Arc::clone(&tally));
             lists.spawn(async move { (facts, api.count(&kind, &tally).await) });
         };
-        built_in_kinds().into_iter().for_each(&mut start);
-        missing.or_none(MANAGERS, self.served_kinds(more_kinds).await).into_iter().flatten().for_each(start);
+        for kind in built_in_kinds() {
+            start_listing(kind);
+        }
+        for kind in missing.or_none(MANAGERS, self.served_kinds(more_kinds).await).unwrap_or_default() {
+            start_listing(kind);
+        }
         let mut failed: Vec<_> =
             lists.join_all().await.into_iter().filter_map(|(facts, it)| Some((facts, it.err()?))).collect();
         failed.sort_by_key(|(_, error)| error.to_string());
@@ -98,7 +102,7 @@ impl Api {
     }
 
     /// Those of `kinds` that the cluster serves, and the Plans of the system-upgrade-controller, which select nodes by role.
-    async fn served_kinds(&self, kinds: &[(String, String)]) -> Result<Vec<Wanted>, ClusterError> {
+    async fn served_kinds(&self, kinds: &[(String, String)]) -> Result<Vec<KindAndFacts>, ClusterError> {
         const PLANS: (&str, &str) = ("upgrade.cattle.io", "Plan");
         let wanted: BTreeSet<(&str, &str)> =
             kinds.iter().map(|(group, kind)| (&**group, &**kind)).chain([PLANS]).collect();
@@ -117,18 +121,19 @@ impl Api {
         Ok(stable.map(|kind| (kind.clone(), facts_of(&kind))).collect())
     }
 
+    /// Adds all objects of a kind to the tally, page by page.
     async fn count(&self, kind: &ApiResource, tally: &Mutex<Tally>) -> Result<(), ClusterError> {
         let name = if kind.group.is_empty() { kind.plural.clone() } else { format!("{}.{}", kind.plural, kind.group) };
-        let asking = format!("listing {name}");
-        let unreadable = |why: String| ClusterError::Unreadable { asking: asking.clone(), why };
+        let action = format!("listing {name}");
+        let unreadable = |why: String| ClusterError::Unreadable { asking: action.clone(), why };
         let size = if kind.kind == "CustomResourceDefinition" { PAGE_OF_DEFINITIONS } else { PAGE };
         let mut params = ListParams::default().limit(size);
         loop {
             let request = Request::new(DynamicObject::url_path(kind, None)).list(&params);
             let request = request.map_err(|error| unreadable(error.to_string()))?.map(Body::from);
-            let (status, bytes) = self.send(&asking, Ok(request), MAX_PAGE).await?;
+            let (status, bytes) = self.send(&action, Ok(request), MAX_PAGE).await?;
             if !status.is_success() {
-                let error = ClusterError::of_status(&asking, status.as_u16(), &String::from_utf8_lossy(&bytes));
+                let error = ClusterError::of_status(&action, status.as_u16(), &String::from_utf8_lossy(&bytes));
                 return Err(error.with_missing_right(&format!("list {name} -A")));
             }
             let page: Page<'_> = serde_json::from_slice(&bytes).map_err(|error| unreadable(error.to_string()))?;
@@ -141,15 +146,15 @@ impl Api {
     }
 }
 
-/// In a list of a built-in kind, items lack their version and kind.
+/// Adds the items of one page. In a list of a built-in kind, items lack their version and kind, so those are inserted first.
 fn add_items(kind: &ApiResource, items: Vec<&RawValue>, tally: &mut Tally) {
     let is_typed = items.first().is_some_and(|item| belay_objects::Object::decode(item.get().as_bytes()).is_ok());
     let head = format!("{{\"apiVersion\":{:?},\"kind\":{:?},", kind.api_version, kind.kind);
     let key = format!("/registry/{}", kind.plural);
     for item in items {
-        match item.get().strip_prefix('{').filter(|_| !is_typed) {
-            Some(members) => tally.add(key.as_bytes(), format!("{head}{members}").as_bytes()),
-            None => tally.add(key.as_bytes(), item.get().as_bytes()),
+        match item.get().strip_prefix('{') {
+            Some(members) if !is_typed => tally.add(key.as_bytes(), format!("{head}{members}").as_bytes()),
+            _ => tally.add(key.as_bytes(), item.get().as_bytes()),
         }
     }
 }

@@ -82,30 +82,30 @@ impl Kubeconfig {
         let name = context.or(current).ok_or_else(|| missing("it has no current context".to_owned()))?;
         let found = all()
             .find_map(|(file, part)| Some((file, part.contexts.iter().find(|it| it.name == name)?.context.as_ref()?)));
-        let (of_context, context) = found.ok_or_else(|| missing(format!("the context `{name}` is not defined")))?;
+        let (context_file, context) = found.ok_or_else(|| missing(format!("the context `{name}` is not defined")))?;
         let (cluster_name, user_name) = (&context.cluster, context.user.as_deref().unwrap_or_default());
         let found = all().find_map(|(file, part)| {
             Some((file, part.clusters.iter().find(|it| it.name == *cluster_name)?.cluster.as_ref()?))
         });
-        let (of_cluster, cluster) = found
+        let (cluster_file, cluster) = found
             .ok_or_else(|| missing(format!("the cluster `{cluster_name}` of the context `{name}` is not defined")))?;
         let user = all().find_map(|(file, part)| {
             Some((file, part.auth_infos.iter().find(|it| it.name == user_name)?.auth_info.as_ref()?))
         });
 
-        let server_ca = of_cluster.server_ca(cluster)?;
+        let server_ca = cluster_file.server_ca(cluster)?;
         let skips_verification = cluster.insecure_skip_tls_verify == Some(true);
         let has_certificate = user.as_ref().is_some_and(|(_, user)| user::has_certificate(user));
-        let url = of_cluster.server(cluster, !server_ca.is_empty() || skips_verification || has_certificate)?;
+        let url = cluster_file.server(cluster, !server_ca.is_empty() || skips_verification || has_certificate)?;
         let scheme = if url.scheme_str() == Some("http") { "http" } else { "https" };
         let logins = match &user {
             // kubectl sends no credentials over plain HTTP, such as to `kubectl proxy`.
             _ if scheme == "http" => Vec::new(),
-            Some((of_user, user)) => of_user.logins(user, cluster, &server_ca)?,
+            Some((user_file, user)) => user_file.logins(user, cluster, &server_ca)?,
             None => return Err(missing(format!("the user `{user_name}` of the context `{name}` is not defined"))),
         };
         Ok(Self {
-            path: of_context.path.to_path_buf(),
+            path: context_file.path.to_path_buf(),
             context: name.to_owned(),
             scheme,
             server: url.authority().map(ToString::to_string).unwrap_or_default(),
@@ -113,7 +113,7 @@ impl Kubeconfig {
             tls_name: cluster.tls_server_name.clone().filter(|name| !name.is_empty()),
             server_ca,
             skips_verification,
-            proxy: of_cluster.proxy(cluster)?,
+            proxy: cluster_file.proxy(cluster)?,
             compresses: cluster.disable_compression != Some(true),
             logins,
             impersonation: user.map(|(_, user)| user::impersonation(user)).unwrap_or_default(),
@@ -185,8 +185,8 @@ impl Kubeconfig {
     /// # Errors
     /// If `server_ca` contains no certificate.
     pub fn shares_a_ca_with(&self, server_ca: &str) -> Result<bool, ClusterError> {
-        let theirs = tls::roots(server_ca)?;
-        Ok(!self.server_ca.is_empty() && tls::roots(&self.server_ca)?.iter().any(|root| theirs.contains(root)))
+        let server_roots = tls::roots(server_ca)?;
+        Ok(!self.server_ca.is_empty() && tls::roots(&self.server_ca)?.iter().any(|root| server_roots.contains(root)))
     }
 }
 
@@ -206,7 +206,7 @@ impl Reader<'_> {
             ClusterError::Credentials { what, why } => format!("its {what}: {why}"),
             other => other.to_string(),
         };
-        self.error(why, MAKE)
+        self.error(why, RECREATE_HINT)
     }
 
     fn read_file(&self, file: &Path) -> Result<String, KubeconfigError> {
@@ -220,7 +220,7 @@ impl Reader<'_> {
         };
         read(file).map_err(|error| {
             let what = if file == self.path { "it".to_owned() } else { format!("its file {}", file.display()) };
-            self.error(format!("{what} could not be read: {error}"), MAKE)
+            self.error(format!("{what} could not be read: {error}"), RECREATE_HINT)
         })
     }
 
@@ -239,8 +239,8 @@ impl Reader<'_> {
 
     /// Without a scheme, kubectl uses HTTPS if the kubeconfig has any setting for TLS.
     fn server(&self, cluster: &Cluster, has_tls_settings: bool) -> Result<Uri, KubeconfigError> {
-        let written = cluster.server.as_deref().unwrap_or_default().trim();
-        let scheme = match (written.contains("://"), has_tls_settings) {
+        let configured = cluster.server.as_deref().unwrap_or_default().trim();
+        let scheme = match (configured.contains("://"), has_tls_settings) {
             (true, _) => "",
             (false, true) => "https://",
             (false, false) => "http://",
@@ -255,8 +255,8 @@ impl Reader<'_> {
             let port = authority.port_u16().unwrap_or(default_port);
             format!("{}://{}:{port}{}", uri.scheme_str()?, authority.host(), uri.path()).parse().ok()
         };
-        let uri = format!("{scheme}{written}").parse().ok().and_then(with_port);
-        uri.ok_or_else(|| self.error("its server is not of the form https://HOST:PORT", DIRECT))
+        let uri = format!("{scheme}{configured}").parse().ok().and_then(with_port);
+        uri.ok_or_else(|| self.error("its server is not of the form https://HOST:PORT", ADDRESS_HINT))
     }
 
     fn server_ca(&self, cluster: &Cluster) -> Result<String, KubeconfigError> {
@@ -285,7 +285,7 @@ impl Reader<'_> {
                 .and_then(|bytes| String::from_utf8(bytes).ok());
             return match bytes {
                 Some(text) => Ok(Some(text)),
-                None => Err(self.error(format!("its {what} is not PEM in base64"), MAKE)),
+                None => Err(self.error(format!("its {what} is not PEM in base64"), RECREATE_HINT)),
             };
         }
         file.filter(|file| !file.is_empty()).map(|file| self.read_file(&self.relative_path(file))).transpose()
@@ -298,7 +298,8 @@ impl Reader<'_> {
 }
 
 /// The hint for a kubeconfig that must be recreated.
-const MAKE: &str = "see docs/manual/rbac.md for how to write one, with server, certificate-authority-data and a token";
+const RECREATE_HINT: &str =
+    "see docs/manual/rbac.md for how to write one, with server, certificate-authority-data and a token";
 /// The hint for a wrong server address.
-const DIRECT: &str = "use a name or address from the K3s server's certificate: \
+const ADDRESS_HINT: &str = "use a name or address from the K3s server's certificate: \
                       kubectl config set-cluster NAME --server https://HOST:6443 --kubeconfig FILE";

@@ -1,4 +1,7 @@
-//! The lock of kured, an annotation of a DaemonSet. Its two forms are those of `pkg/daemonsetlock` in kured's source.
+//! Takes the lock of kured (the Kubernetes Reboot Daemon), so that it reboots no node during a run.
+//!
+//! The lock is JSON in an annotation of a DaemonSet: one entry or, with `--concurrency`, a list of entries (`pkg/daemonsetlock` in
+//! kured's source).
 
 use std::collections::BTreeSet;
 
@@ -12,7 +15,7 @@ use serde_json::{Value, json};
 use crate::{Api, ClusterError};
 
 /// Node names cannot contain a colon. A node with the same name as the holder would treat the lock as its own.
-const HOLDER: &str = "belay:";
+const HOLDER_PREFIX: &str = "belay:";
 
 /// A run's request for the lock.
 #[derive(Clone, Debug)]
@@ -42,44 +45,48 @@ struct Settings {
     namespace: String,
     name: String,
     annotation: String,
-    places: usize,
+    concurrency: usize,
 }
 
 impl Api {
     /// Takes or renews the lock of the kured that runs as this DaemonSet (`namespace/name`).
     pub async fn take_kured_lock(&self, kured: &str, claim: &KuredClaim) -> Result<KuredLock, ClusterError> {
-        let Some((settings, holder)) = self.read_lock(kured).await? else { return Ok(KuredLock::Absent) };
-        match claimed(holder.annotations().get(&settings.annotation).map_or("", String::as_str), settings.places, claim)
-        {
-            Ok(lock) => self.write_lock(&settings, &holder, Some(lock)).await.map(|()| KuredLock::Taken),
+        let Some((settings, daemon_set)) = self.read_lock(kured).await? else { return Ok(KuredLock::Absent) };
+        match lock_with_claim(
+            daemon_set.annotations().get(&settings.annotation).map_or("", String::as_str),
+            settings.concurrency,
+            claim,
+        ) {
+            Ok(lock) => self.write_lock(&settings, &daemon_set, Some(lock)).await.map(|()| KuredLock::Taken),
             Err(other) => Ok(other),
         }
     }
 
     /// The holders of the lock, each with the time at which they acquired it.
     pub async fn kured_holders(&self, kured: &str, now: Timestamp) -> Result<Vec<(String, String)>, ClusterError> {
-        let Some((settings, holder)) = self.read_lock(kured).await? else { return Ok(Vec::new()) };
-        Ok(holders(holder.annotations().get(&settings.annotation).map_or("", String::as_str), now))
+        let Some((settings, daemon_set)) = self.read_lock(kured).await? else { return Ok(Vec::new()) };
+        Ok(holders(daemon_set.annotations().get(&settings.annotation).map_or("", String::as_str), now))
     }
 
     /// Releases the lock. Returns whether Belay held it.
     pub async fn give_kured_lock_back(&self, kured: &str) -> Result<bool, ClusterError> {
-        let Some((settings, holder)) = self.read_lock(kured).await? else { return Ok(false) };
-        let entries = entries_of(holder.annotations().get(&settings.annotation).map_or("", String::as_str));
-        let (own, others): (Vec<Value>, Vec<Value>) = entries.into_iter().partition(is_of_belay);
-        if own.is_empty() {
+        let Some((settings, daemon_set)) = self.read_lock(kured).await? else { return Ok(false) };
+        let entries = entries_of(daemon_set.annotations().get(&settings.annotation).map_or("", String::as_str));
+        let (belay_entries, others): (Vec<Value>, Vec<Value>) = entries.into_iter().partition(is_of_belay);
+        if belay_entries.is_empty() {
             return Ok(false);
         }
-        let rest = (!others.is_empty()).then(|| json!({ "maxOwners": settings.places, "locks": others }));
-        self.write_lock(&settings, &holder, rest).await.map(|()| true)
+        let rest = (!others.is_empty()).then(|| json!({ "maxOwners": settings.concurrency, "locks": others }));
+        self.write_lock(&settings, &daemon_set, rest).await.map(|()| true)
     }
 
+    /// Kured's settings, and the DaemonSet that has the lock annotation. `None` if kured or that DaemonSet does not exist.
     async fn read_lock(&self, kured: &str) -> Result<Option<(Settings, DaemonSet)>, ClusterError> {
-        let (asking, (namespace, name)) = ("reading kured's lock", kured.split_once('/').unwrap_or_default());
-        let Some(kured) = self.ask_for(asking, self.daemon_sets(namespace).get(name)).await? else { return Ok(None) };
+        let (action, (namespace, name)) = ("reading kured's lock", kured.split_once('/').unwrap_or_default());
+        let Some(kured) = self.ask_for(action, self.daemon_sets(namespace).get(name)).await? else { return Ok(None) };
         let settings = Settings::of(&kured);
-        let holder = self.ask_for(asking, self.daemon_sets(&settings.namespace).get(&settings.name)).await?;
-        Ok(holder.map(|holder| (settings, holder)))
+        let daemon_set = self.ask_for(action, self.daemon_sets(&settings.namespace).get(&settings.name)).await?;
+        Ok(daemon_set.map(|daemon_set| (settings, daemon_set)))
     }
 
     /// Fails if kured has changed the lock since it was read.
@@ -88,8 +95,8 @@ impl Api {
         let patch = Patch::Merge(
             json!({ "metadata": { "resourceVersion": read.resource_version(), "annotations": annotations } }),
         );
-        let (holders, usual) = (self.daemon_sets(&settings.namespace), PatchParams::default());
-        self.ask("writing kured's lock", holders.patch(&settings.name, &usual, &patch)).await.map(drop)
+        let (daemon_sets, params) = (self.daemon_sets(&settings.namespace), PatchParams::default());
+        self.ask("writing kured's lock", daemon_sets.patch(&settings.name, &params, &patch)).await.map(drop)
     }
 
     fn daemon_sets(&self, namespace: &str) -> kube::Api<DaemonSet> {
@@ -102,37 +109,41 @@ impl Settings {
         let containers = || kured.spec.iter().flat_map(|spec| &spec.template.spec).flat_map(|pod| &pod.containers);
         let words = containers().flat_map(|it| it.command.iter().chain(&it.args).flatten());
         let words: Vec<&str> = words.flat_map(|word| word.splitn(2, '=')).collect();
-        let setting = |name: &str, usual: &str| {
+        let setting = |name: &str, default: &str| {
             let (flag, variable) = (format!("--{name}"), format!("KURED_{}", name.to_uppercase().replace('-', "_")));
-            let given =
+            let from_flag =
                 words.iter().zip(words.iter().skip(1)).rfind(|(word, _)| **word == flag).map(|(_, value)| *value);
             let mut variables = containers().flat_map(|it| it.env.iter().flatten());
-            given.or_else(|| variables.find(|it| it.name == variable)?.value.as_deref()).unwrap_or(usual).to_owned()
+            from_flag
+                .or_else(|| variables.find(|it| it.name == variable)?.value.as_deref())
+                .unwrap_or(default)
+                .to_owned()
         };
         Self {
             namespace: setting("ds-namespace", "kube-system"),
             name: setting("ds-name", "kured"),
             annotation: setting("lock-annotation", "weave.works/kured-node-lock"),
-            places: setting("concurrency", "1").parse().unwrap_or(1).clamp(1, 1000),
+            concurrency: setting("concurrency", "1").parse().unwrap_or(1).clamp(1, 1000),
         }
     }
 }
 
 /// The lock with the claim added. If kured allows several holders, it ignores the single-holder form, so the claim fills every free slot.
-fn claimed(text: &str, places: usize, claim: &KuredClaim) -> Result<Value, KuredLock> {
+fn lock_with_claim(text: &str, concurrency: usize, claim: &KuredClaim) -> Result<Value, KuredLock> {
     let mut others = entries_of(text);
     others.retain(|entry| !is_of_belay(entry) && !has_expired(entry, claim.now));
     if let Some(node) = others.iter().map(holder_of).find(|holder| claim.nodes.contains(*holder)) {
         return Err(KuredLock::Busy(node.to_owned()));
     }
-    if let Some(other) = others.first().filter(|_| others.len() >= places) {
+    if others.len() >= concurrency
+        && let Some(other) = others.first()
+    {
         return Err(KuredLock::HeldByHand(holder_of(other).to_owned()));
     }
     let nanoseconds = claim.lasts.as_millis().saturating_mul(1_000_000);
-    let own =
-        json!({ "nodeID": format!("{HOLDER}{}", claim.run), "created": claim.now.to_string(), "TTL": nanoseconds });
-    others.resize(places, own.clone());
-    Ok(if places == 1 { own } else { json!({ "maxOwners": places, "locks": others }) })
+    let belay_entry = json!({ "nodeID": format!("{HOLDER_PREFIX}{}", claim.run), "created": claim.now.to_string(), "TTL": nanoseconds });
+    others.resize(concurrency, belay_entry.clone());
+    Ok(if concurrency == 1 { belay_entry } else { json!({ "maxOwners": concurrency, "locks": others }) })
 }
 
 /// Kured does not take the lock while it cannot parse the annotation, so invalid text also counts as a held lock.
@@ -157,7 +168,7 @@ fn holder_of(entry: &Value) -> &str {
 }
 
 fn is_of_belay(entry: &Value) -> bool {
-    holder_of(entry).starts_with(HOLDER)
+    holder_of(entry).starts_with(HOLDER_PREFIX)
 }
 
 fn has_expired(entry: &Value, now: Timestamp) -> bool {
@@ -170,9 +181,9 @@ fn has_expired(entry: &Value, now: Timestamp) -> bool {
 mod tests {
     use super::*;
 
-    fn claim(text: &str, places: usize) -> Result<Value, KuredLock> {
+    fn claim(text: &str, concurrency: usize) -> Result<Value, KuredLock> {
         let (now, nodes) = ("2027-01-09T02:00:00Z".parse().unwrap(), ["n1".to_owned()].into());
-        claimed(text, places, &KuredClaim { run: "r1".into(), now, lasts: Span::seconds(60), nodes })
+        lock_with_claim(text, concurrency, &KuredClaim { run: "r1".into(), now, lasts: Span::seconds(60), nodes })
     }
 
     fn own() -> Value {
@@ -210,7 +221,7 @@ mod tests {
         });
         let kured = json!({ "spec": { "selector": {}, "template": { "spec": { "containers": [container] } } } });
         let annotation = "weave.works/kured-node-lock".to_owned();
-        let wanted = Settings { namespace: "ops".into(), name: "my-kured".into(), annotation, places: 2 };
+        let wanted = Settings { namespace: "ops".into(), name: "my-kured".into(), annotation, concurrency: 2 };
         assert_eq!(Settings::of(&serde_json::from_value(kured).unwrap()), wanted);
     }
 

@@ -51,6 +51,7 @@ impl Api {
     }
 }
 
+/// The pods of one node. Each pod that has to leave is placed on another node in a simulation, or gets the reason why it cannot be.
 fn of_node(
     node: &str,
     cluster: Cluster<'_>,
@@ -58,10 +59,11 @@ fn of_node(
     servers: &VolumeServers<'_>,
     may_leave: fn(&NodePod) -> bool,
 ) -> NodePods {
-    let here: Vec<Pod> = cluster.1.iter().filter(|pod| node_of(pod) == node).cloned().collect();
-    let mut found = related.pods_of(node, &here);
+    let (_, all_pods, _) = cluster;
+    let node_pods: Vec<Pod> = all_pods.iter().filter(|pod| node_of(pod) == node).cloned().collect();
+    let mut found = related.pods_of(node, &node_pods);
     let volumes = related.volumes.iter().filter_map(by_claim).collect();
-    let by_uid: BTreeMap<String, &Pod> = here.iter().filter_map(|pod| Some((pod.uid()?, pod))).collect();
+    let by_uid: BTreeMap<String, &Pod> = node_pods.iter().filter_map(|pod| Some((pod.uid()?, pod))).collect();
     let mut leaving = Vec::new();
     for facts in &mut found.pods {
         let Some(pod) = by_uid.get(&facts.uid) else { continue };
@@ -87,31 +89,38 @@ fn of_node(
         let workload = |pod: &NodePod| (pod.namespace.clone(), pod.owner.clone());
         let moving: BTreeSet<_> =
             leaving.iter().filter(|(it, _)| it.cannot_move.is_none()).map(|(it, _)| workload(it)).collect();
-        if leaving.extract_if(.., |(it, _)| !moving.contains(&workload(it))).count() == 0 {
+        let count_before = leaving.len();
+        leaving.retain(|(it, _)| moving.contains(&workload(it)));
+        if leaving.len() == count_before {
             break;
         }
     }
     for budget in &related.budgets {
         let allowed =
             budget.status.as_ref().and_then(|it| u32::try_from(it.disruptions_allowed?).ok()).filter(|it| *it > 0);
-        found.allowed.extend(
-            allowed.map(|it| (format!("{}/{}", budget.namespace().unwrap_or_default(), budget.name_any()), it)),
-        );
+        if let Some(allowed) = allowed {
+            found.allowed.insert(format!("{}/{}", budget.namespace().unwrap_or_default(), budget.name_any()), allowed);
+        }
     }
     found
 }
 
-/// A released volume still refers to its claim, whose name a newer volume may be bound to.
+/// The volume, keyed by the namespace and name of its claim. `None` for a released volume: it still refers to its claim, whose
+/// name a newer volume may be bound to.
 fn by_claim(volume: &PersistentVolume) -> Option<((&str, &str), &PersistentVolume)> {
     let is_released = volume.status.as_ref().is_some_and(|it| it.phase.as_deref() == Some("Released"));
-    let claim = volume.spec.as_ref()?.claim_ref.as_ref().filter(|_| !is_released)?;
+    if is_released {
+        return None;
+    }
+    let claim = volume.spec.as_ref()?.claim_ref.as_ref()?;
     Some(((claim.namespace.as_deref()?, claim.name.as_deref()?), volume))
 }
 
+/// The driver of each of the pod's network volumes, by the volume's name.
 fn network_volumes(pod: &Pod, volumes: &BTreeMap<(&str, &str), &PersistentVolume>) -> BTreeMap<String, String> {
     let built_in = |nfs: bool, iscsi: bool| nfs.then_some("nfs").or(iscsi.then_some("iscsi")).map(str::to_owned);
     let namespace = pod.namespace().unwrap_or_default();
-    let claimed = claims_of(pod).into_iter().filter_map(|claim| {
+    let claimed_volumes = claims_of(pod).into_iter().filter_map(|claim| {
         let volume = volumes.get(&(namespace.as_str(), claim.as_str()))?;
         let spec = volume.spec.as_ref()?;
         let driver = spec
@@ -121,8 +130,8 @@ fn network_volumes(pod: &Pod, volumes: &BTreeMap<(&str, &str), &PersistentVolume
             .filter(|it| NETWORK_DRIVERS.iter().any(|part| it.contains(part)));
         Some((volume.name_any(), driver.or_else(|| built_in(spec.nfs.is_some(), spec.iscsi.is_some()))?))
     });
-    let own = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
-    claimed
-        .chain(own.filter_map(|it| Some((it.name.clone(), built_in(it.nfs.is_some(), it.iscsi.is_some())?))))
+    let inline_volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
+    claimed_volumes
+        .chain(inline_volumes.filter_map(|it| Some((it.name.clone(), built_in(it.nfs.is_some(), it.iscsi.is_some())?))))
         .collect()
 }

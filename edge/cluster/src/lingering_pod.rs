@@ -2,7 +2,7 @@
 //!
 //! Both close their ports immediately, while kube-proxy sends them requests for up to another second. A `preStop` hook cannot be
 //! added to a running pod, and changing the template would terminate the pod in the same abrupt way. Belay therefore gives the
-//! ReplicaSet a different pod. The original is called the *former* pod.
+//! ReplicaSet a different pod. This is called an *exchange*, and the original is then the *former* pod.
 
 use std::time::Duration;
 
@@ -15,12 +15,12 @@ use serde_json::{Value, json};
 
 use crate::canary_pod::MANAGED_BY;
 use crate::pods::has_ended;
-use crate::spare_dns::{DRAIN, SERVES};
+use crate::spare_dns::{DNS_SELECTOR_LABEL, ENDPOINT_REMOVAL_DELAY};
 use crate::twin_pod::{self, is_image};
 use crate::{Api, ClusterError, Read, SpareOwner, canary_pod, node_room};
 
 /// The label by which a ReplicaSet selects its pods. The Service does not select by it.
-pub(crate) const HASH: &str = "pod-template-hash";
+pub(crate) const TEMPLATE_HASH_LABEL: &str = "pod-template-hash";
 /// Holds that label's value while the former pod is outside its ReplicaSet.
 const FORMER_HASH: &str = "upgrade.belay/former-hash";
 /// Stores the original value of the former pod's `managed-by` label, which is `belay` during the exchange.
@@ -68,19 +68,20 @@ impl ExchangedAddOn {
     /// Removing this label takes a pod out of the Service. Traefik's name label is kept, because network policies select by it.
     const fn serving_label(self) -> &'static str {
         match self {
-            Self::CoreDns => SERVES,
+            Self::CoreDns => DNS_SELECTOR_LABEL,
             Self::Traefik => "app.kubernetes.io/instance",
         }
     }
 
     /// Whether the pod belongs to the add-on itself. Users may run another Traefik beside K3s'.
     fn owns(self, pod: &Pod) -> bool {
-        let set = pod.labels().get(HASH).map(|hash| format!("traefik-{hash}"));
+        let set = pod.labels().get(TEMPLATE_HASH_LABEL).map(|hash| format!("traefik-{hash}"));
         let is_packaged =
             self == Self::CoreDns || pod.owner_references().iter().any(|it| Some(&it.name) == set.as_ref());
         is_packaged && !canary_pod::is_of_belay(pod)
     }
 
+    /// Whether the add-on has as many ready pods as before the exchange, without the former pod.
     fn has_successor(self, former: &Pod, serving: &[Pod]) -> bool {
         let wanted = former.labels().get(FORMER_REPLICAS).and_then(|count| count.parse().ok()).unwrap_or(1);
         serving.iter().filter(|pod| self.owns(pod) && canary_pod::progress(pod).ready).count() >= wanted
@@ -96,53 +97,65 @@ impl Api {
         image: &str,
         owner: &SpareOwner,
     ) -> Result<Exchange, ClusterError> {
-        let (pods, asking) = (self.pods_of_kube_system(), format!("replacing a {add_on} pod"));
+        let (pods, action) = (self.pods_of_kube_system(), format!("replacing a {add_on} pod"));
         let serving = self.serving_pods(add_on).await?;
-        let own: Vec<&Pod> = serving.iter().filter(|pod| add_on.owns(pod)).collect();
-        let present = own.iter().find(|pod| runs(pod, image) && canary_pod::progress(pod).ready && !lingers(pod));
+        let add_on_pods: Vec<&Pod> = serving.iter().filter(|pod| add_on.owns(pod)).collect();
+        let original = add_on_pods
+            .iter()
+            .find(|pod| runs_image(pod, image) && canary_pod::progress(pod).ready && !delays_shutdown(pod));
         // CoreDNS' topology spread constraints may leave no room for another pod.
-        let is_possible = !serving.iter().any(is_former) && (add_on != ExchangedAddOn::CoreDns || own.len() == 1);
-        let set = present.and_then(|pod| pod.owner_references().iter().find(|it| it.kind == "ReplicaSet"));
-        let (Some(present), Some(set), true) = (present, set, is_possible) else { return Ok(Exchange::Needless) };
+        let is_possible =
+            !serving.iter().any(is_former) && (add_on != ExchangedAddOn::CoreDns || add_on_pods.len() == 1);
+        let set = original.and_then(|pod| pod.owner_references().iter().find(|it| it.kind == "ReplicaSet"));
+        let (Some(original), Some(set)) = (original, set) else { return Ok(Exchange::Needless) };
+        if !is_possible {
+            return Ok(Exchange::Needless);
+        }
         let sets = kube::Api::<ReplicaSet>::namespaced(self.client.clone(), "kube-system");
-        let set = self.ask(&asking, sets.get(&set.name)).await?;
-        let Some(mut twin) = twin_pod::of(add_on, present, set, image) else { return Ok(Exchange::Needless) };
+        let set = self.ask(&action, sets.get(&set.name)).await?;
+        let Some(mut twin) = twin_pod::of(add_on, original, set, image) else { return Ok(Exchange::Needless) };
         if add_on == ExchangedAddOn::Traefik {
             let deployments = kube::Api::<Deployment>::namespaced(self.client.clone(), "kube-system");
-            if let Some(why) = why_no_second_pod(&self.ask(&asking, deployments.get("traefik")).await?, &own) {
+            if let Some(why) = why_no_second_pod(&self.ask(&action, deployments.get("traefik")).await?, &add_on_pods) {
                 return Ok(Exchange::Impossible(why.to_owned()));
             }
         }
         // An admission policy may refuse the pod, and Kubernetes before 1.30 drops the hook.
-        let trial = PostParams { dry_run: true, ..PostParams::default() };
-        if !lingers(&self.ask(&asking, pods.create(&trial, &twin)).await?) {
+        let dry_run = PostParams { dry_run: true, ..PostParams::default() };
+        if !delays_shutdown(&self.ask(&action, pods.create(&dry_run, &twin)).await?) {
             return Ok(Exchange::Impossible("this Kubernetes version cannot delay a pod's termination".to_owned()));
         }
         let all = ListParams::default().match_any();
         let nodes = self.pages(Read::Nodes, &kube::Api::<Node>::all(self.client.clone()), &all).await?;
-        let placed = self.pages(Read::Pods, &kube::Api::<Pod>::all(self.client.clone()), &all).await?;
+        let all_pods = self.pages(Read::Pods, &kube::Api::<Pod>::all(self.client.clone()), &all).await?;
         // The ReplicaSet may briefly have its own new pod, on any node, in addition to the twin. Both have a high priority, so on
         // a full node they would preempt a user's pod.
-        if !node_room::all_can_take(&nodes, &placed, &[present, present]) {
+        if !node_room::all_can_take(&nodes, &all_pods, &[original, original]) {
             return Ok(Exchange::Impossible(format!("a node has no room for two more {add_on} pods")));
         }
         // K3s' Traefik requests no CPU, so on a small node it is starved while the Helm Jobs run.
         if add_on == ExchangedAddOn::Traefik
-            && !twin_pod::has_cpu_setting(present)
-            && let Some(requesting) = with_spare_cpu(&twin, image, &nodes, &placed)
-            && self.ask(&asking, pods.create(&trial, &requesting)).await.is_ok()
+            && !twin_pod::has_cpu_setting(original)
+            && let Some(twin_with_cpu) = with_spare_cpu(&twin, image, &nodes, &all_pods)
+            && self.ask(&action, pods.create(&dry_run, &twin_with_cpu)).await.is_ok()
         {
-            twin = requesting;
+            twin = twin_with_cpu;
         }
         let mut labels: Value = owner.labels().into_iter().collect();
-        let (hash, manager) = (json!(present.labels().get(HASH)), json!(present.labels().get(MANAGED_BY)));
-        let replicas = json!(own.len().to_string());
+        let (hash, manager) =
+            (json!(original.labels().get(TEMPLATE_HASH_LABEL)), json!(original.labels().get(MANAGED_BY)));
+        let replicas = json!(add_on_pods.len().to_string());
         merge(
             &mut labels,
-            [(HASH, Value::Null), (FORMER_HASH, hash), (FORMER_MANAGER, manager), (FORMER_REPLICAS, replicas)],
+            [
+                (TEMPLATE_HASH_LABEL, Value::Null),
+                (FORMER_HASH, hash),
+                (FORMER_MANAGER, manager),
+                (FORMER_REPLICAS, replicas),
+            ],
         );
-        self.set_labels(present, labels).await?;
-        self.ask(&asking, pods.create(&PostParams::default(), &twin)).await.map(|_| Exchange::Begun)
+        self.set_labels(original, labels).await?;
+        self.ask(&action, pods.create(&PostParams::default(), &twin)).await.map(|_| Exchange::Begun)
     }
 
     /// Removes the former pod once its replacement is ready. Returns true if no exchange is in progress any more.
@@ -169,7 +182,7 @@ impl Api {
             let added = SpareOwner::LABELS.into_iter().chain([FORMER_HASH, FORMER_MANAGER, FORMER_REPLICAS]);
             let mut labels: Value = added.map(|label| (label, Value::Null)).collect();
             let [hash, manager] = [FORMER_HASH, FORMER_MANAGER].map(|label| json!(former.labels().get(label)));
-            merge(&mut labels, [(HASH, hash), (MANAGED_BY, manager)]);
+            merge(&mut labels, [(TEMPLATE_HASH_LABEL, hash), (MANAGED_BY, manager)]);
             self.set_labels(former, labels).await?;
         }
         Ok(())
@@ -186,7 +199,7 @@ impl Api {
     /// Takes the pod out of the Service, and waits until no node sends it requests.
     async fn retire(&self, add_on: ExchangedAddOn, pod: &Pod) -> Result<(), ClusterError> {
         self.set_labels(pod, json!({ add_on.serving_label(): null })).await?;
-        tokio::time::sleep(DRAIN).await;
+        tokio::time::sleep(ENDPOINT_REMOVAL_DELAY).await;
         Ok(())
     }
 
@@ -199,8 +212,8 @@ impl Api {
 
     async fn set_labels(&self, pod: &Pod, labels: Value) -> Result<(), ClusterError> {
         let (name, patch) = (pod.name_any(), Patch::Merge(json!({ "metadata": { "labels": labels } })));
-        let (pods, asking) = (self.pods_of_kube_system(), format!("labelling the Pod kube-system/{name}"));
-        self.ask(&asking, pods.patch(&name, &PatchParams::default(), &patch)).await.map(drop)
+        let (pods, action) = (self.pods_of_kube_system(), format!("labelling the Pod kube-system/{name}"));
+        self.ask(&action, pods.patch(&name, &PatchParams::default(), &patch)).await.map(drop)
     }
 }
 
@@ -210,7 +223,7 @@ fn with_spare_cpu(twin: &Pod, image: &str, nodes: &[Node], pods: &[Pod]) -> Opti
     let node = nodes.iter().find(|node| node.metadata.name == *name)?;
     let needed = twin_pod::with_cpu_request(twin, image, CPU_OF_AN_UPGRADE)?;
     let has_room = node_room::all_can_take(std::slice::from_ref(node), pods, &[&needed]);
-    twin_pod::with_cpu_request(twin, image, CPU_REQUEST).filter(|_| has_room)
+    if has_room { twin_pod::with_cpu_request(twin, image, CPU_REQUEST) } else { None }
 }
 
 fn merge<const N: usize>(labels: &mut Value, more: [(&str, Value); N]) {
@@ -223,16 +236,16 @@ pub(crate) fn is_former(pod: &Pod) -> bool {
     pod.labels().contains_key(FORMER_HASH)
 }
 
-/// Traefik's `requestAcceptGraceTimeout` has the same effect as the hook.
-fn lingers(pod: &Pod) -> bool {
+/// Whether the pod has a `preStop` hook, or Traefik's `requestAcceptGraceTimeout`, which has the same effect.
+fn delays_shutdown(pod: &Pod) -> bool {
     pod.spec.iter().flat_map(|spec| &spec.containers).any(|container| {
-        let waits = |argument: &String| argument.to_lowercase().contains("requestacceptgracetimeout");
+        let is_grace_option = |argument: &String| argument.to_lowercase().contains("requestacceptgracetimeout");
         container.lifecycle.as_ref().is_some_and(|hooks| hooks.pre_stop.is_some())
-            || container.args.iter().flatten().any(waits)
+            || container.args.iter().flatten().any(is_grace_option)
     })
 }
 
-fn runs(pod: &Pod, image: &str) -> bool {
+fn runs_image(pod: &Pod, image: &str) -> bool {
     pod.spec.iter().flat_map(|spec| &spec.containers).any(|container| is_image(container.image.as_ref(), image))
 }
 

@@ -1,3 +1,5 @@
+//! Lists objects, page by page or from the cache of the API server.
+
 use std::fmt::Debug;
 
 use kube::api::ListParams;
@@ -8,7 +10,7 @@ use crate::{Api, ClusterError, Read};
 const PAGE: u32 = 500;
 /// How often a list starts again. This is needed when the token of a page expires, because the datastore compacts every
 /// five minutes.
-const RESTARTS: u32 = 2;
+const MAX_RESTARTS: u32 = 2;
 const EXPIRED: u16 = 410;
 
 impl Api {
@@ -74,7 +76,7 @@ impl Api {
         let mut found = Vec::new();
         let mut page = first.clone();
         loop {
-            match self.ask(read.asking(), objects.list(&page)).await {
+            match self.ask(read.action(), objects.list(&page)).await {
                 Ok(list) => {
                     found.extend(list.items.into_iter().map(map));
                     match list.metadata.continue_.filter(|token| !token.is_empty()) {
@@ -83,7 +85,7 @@ impl Api {
                         None => return Ok(found),
                     }
                 }
-                Err(ClusterError::Status { status: EXPIRED, .. }) if restarts < RESTARTS => {
+                Err(ClusterError::Status { status: EXPIRED, .. }) if restarts < MAX_RESTARTS => {
                     restarts += 1;
                     found.clear();
                     page = first.clone();

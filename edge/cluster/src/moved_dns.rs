@@ -7,11 +7,11 @@ use kube::api::{ListParams, ObjectMeta, Patch, PatchParams};
 use serde_json::{Map, Value, json};
 
 use crate::placement::node_of;
-use crate::spare_dns::{DRAIN, SERVES};
+use crate::spare_dns::{DNS_SELECTOR_LABEL, ENDPOINT_REMOVAL_DELAY};
 use crate::{Api, ClusterError, Read, SpareOwner, SpareState, canary_pod};
 
 /// The name prefix of the temporary pod that answers queries in the meantime.
-pub(crate) const STAND_IN: &str = "belay-moved-dns-";
+pub(crate) const TEMPORARY_DNS_PREFIX: &str = "belay-moved-dns-";
 
 impl Api {
     /// The nodes with a ready pod behind the Service, each with whether that pod is Belay's.
@@ -24,15 +24,16 @@ impl Api {
             .collect())
     }
 
-    /// Creates the pod unless it exists. It keeps its priority, so that the replacement CoreDNS pod does not preempt it.
+    /// Creates a temporary CoreDNS pod unless it exists. It keeps its priority, so that the replacement CoreDNS pod does not
+    /// preempt it.
     pub async fn start_dns_elsewhere(&self, owner: &SpareOwner) -> Result<SpareState, ClusterError> {
-        let name = format!("{STAND_IN}{}", owner.turn);
-        let asking = format!("starting the Pod kube-system/{name}");
-        if let Some(pod) = self.ask_for(&asking, self.pods_of_kube_system().get(&name)).await? {
+        let name = format!("{TEMPORARY_DNS_PREFIX}{}", owner.turn);
+        let action = format!("starting the Pod kube-system/{name}");
+        if let Some(pod) = self.ask_for(&action, self.pods_of_kube_system().get(&name)).await? {
             return Ok(SpareState::of(&pod));
         }
         let deployments = kube::Api::<Deployment>::namespaced(self.client.clone(), "kube-system");
-        let template = self.ask(&asking, deployments.get("coredns")).await?.spec.unwrap_or_default().template;
+        let template = self.ask(&action, deployments.get("coredns")).await?.spec.unwrap_or_default().template;
         let metadata = ObjectMeta {
             name: Some(name),
             labels: template.metadata.and_then(|it| it.labels),
@@ -46,19 +47,19 @@ impl Api {
     pub async fn end_dns_on(&self, node: &str, owner: &SpareOwner) -> Result<(), ClusterError> {
         let mut labels: Map<String, Value> =
             owner.labels().into_iter().map(|(key, value)| (key.to_owned(), value.into())).collect();
-        labels.insert(SERVES.to_owned(), Value::Null);
+        labels.insert(DNS_SELECTOR_LABEL.to_owned(), Value::Null);
         let patch = Patch::Merge(json!({ "metadata": { "labels": labels } }));
         for name in self.serving_dns_pods().await?.iter().filter(|pod| node_of(pod) == node).map(Pod::name_any) {
-            let asking = format!("removing the Pod kube-system/{name} from the Service");
-            self.ask_for(&asking, self.pods_of_kube_system().patch(&name, &PatchParams::default(), &patch)).await?;
-            tokio::time::sleep(DRAIN).await;
+            let action = format!("removing the Pod kube-system/{name} from the Service");
+            self.ask_for(&action, self.pods_of_kube_system().patch(&name, &PatchParams::default(), &patch)).await?;
+            tokio::time::sleep(ENDPOINT_REMOVAL_DELAY).await;
             self.remove_canary(&name).await?;
         }
         Ok(())
     }
 
     async fn serving_dns_pods(&self) -> Result<Vec<Pod>, ClusterError> {
-        let serving = ListParams::default().labels(&format!("{SERVES}=kube-dns"));
+        let serving = ListParams::default().labels(&format!("{DNS_SELECTOR_LABEL}=kube-dns"));
         let pods = self.pages(Read::Pods, &self.pods_of_kube_system(), &serving).await?;
         Ok(pods.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()).collect())
     }

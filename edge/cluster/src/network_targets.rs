@@ -29,7 +29,8 @@ pub struct NetworkTarget {
 }
 
 impl NetworkTarget {
-    /// The Service in the name of a target. Baselines store only these names.
+    /// The Service in the name of a target: `Service shop/db` for that name itself, and for `what Service shop/db leads to`. It
+    /// is parsed from the name because the measurements from before an upgrade store nothing else.
     #[must_use]
     pub fn service_in(name: &str) -> Option<&str> {
         Some(name.trim_start_matches("what ").trim_end_matches(" leads to")).filter(|it| it.starts_with("Service "))
@@ -54,9 +55,9 @@ impl Api {
 
 fn targets(pods: &[Pod], services: &[Service], slices: &[EndpointSlice]) -> Vec<NetworkTarget> {
     let mut found = pods_by_node(pods);
-    let of_system = services.iter().filter(|service| service.namespace().as_deref() == Some("kube-system"));
-    found.extend(of_system.filter_map(cluster_address).take(MAX_GROUPS));
-    found.extend(services.iter().filter_map(|service| outside(service, slices)).take(MAX_GROUPS));
+    let system_services = services.iter().filter(|service| service.namespace().as_deref() == Some("kube-system"));
+    found.extend(system_services.filter_map(cluster_address).take(MAX_GROUPS));
+    found.extend(services.iter().filter_map(|service| external_endpoints(service, slices)).take(MAX_GROUPS));
     found
 }
 
@@ -95,30 +96,27 @@ fn cluster_address(service: &Service) -> Option<NetworkTarget> {
 }
 
 /// The endpoints of a Service without a selector. The API server's Service is skipped, because other health checks cover the API.
-fn outside(service: &Service, slices: &[EndpointSlice]) -> Option<NetworkTarget> {
+fn external_endpoints(service: &Service, slices: &[EndpointSlice]) -> Option<NetworkTarget> {
     let name = service.name_any();
     let has_selector = service.spec.as_ref()?.selector.as_ref().is_some_and(|selector| !selector.is_empty());
     if has_selector || (service.namespace().as_deref(), name.as_str()) == (Some("default"), "kubernetes") {
         return None;
     }
-    let of_service = slices.iter().filter(|slice| {
+    let service_slices = slices.iter().filter(|slice| {
         slice.namespace() == service.namespace()
             && slice.labels().get(SERVICE_NAME) == Some(&name)
             && slice.address_type != "FQDN"
     });
-    let addresses: BTreeSet<String> = of_service
-        .flat_map(|slice| {
-            let ports =
-                slice.ports.iter().flatten().filter(|port| port.protocol.as_deref().is_none_or(|it| it == "TCP"));
-            let ports: Vec<i32> = ports.filter_map(|port| port.port).collect();
-            let hosts = slice.endpoints.iter().flatten().flat_map(|endpoint| &endpoint.addresses);
-            hosts
-                .flat_map(|host| ports.iter().map(|port| with_port(host, *port)).collect::<Vec<_>>())
-                .collect::<Vec<_>>()
-        })
-        .filter(|address| !address.starts_with(CILIUM_PLACEHOLDER))
-        .take(PODS_OF_NODE)
-        .collect();
+    let mut candidates = Vec::new();
+    for slice in service_slices {
+        let ports = slice.ports.iter().flatten().filter(|port| port.protocol.as_deref().is_none_or(|it| it == "TCP"));
+        let ports: Vec<i32> = ports.filter_map(|port| port.port).collect();
+        for host in slice.endpoints.iter().flatten().flat_map(|endpoint| &endpoint.addresses) {
+            candidates.extend(ports.iter().map(|port| with_port(host, *port)));
+        }
+    }
+    candidates.retain(|address| !address.starts_with(CILIUM_PLACEHOLDER));
+    let addresses: BTreeSet<String> = candidates.into_iter().take(PODS_OF_NODE).collect();
     (!addresses.is_empty()).then(|| NetworkTarget {
         name: format!("what {} leads to", full_name(service)),
         addresses: addresses.into_iter().collect(),

@@ -1,3 +1,5 @@
+//! Reads Node objects and the leases of their kubelets.
+
 use std::collections::BTreeMap;
 
 use belay_facts::{ConfigKey, KubeNode};
@@ -32,9 +34,9 @@ impl Api {
     /// When the node's kubelet last renewed its lease in `kube-node-lease`, by the node's clock. `None` if there is no
     /// lease, or it was never renewed.
     pub async fn lease_renewed(&self, node: &str) -> Result<Option<Timestamp>, ClusterError> {
-        let asking = format!("reading the lease of node {node}");
+        let action = format!("reading the lease of node {node}");
         let leases = kube::Api::<Lease>::namespaced(self.client.clone(), "kube-node-lease");
-        let lease = self.ask_for(&asking, leases.get(node)).await?;
+        let lease = self.ask_for(&action, leases.get(node)).await?;
         Ok(lease.and_then(|lease| lease.spec).and_then(|spec| spec.renew_time).map(|time| time.0))
     }
 
@@ -42,9 +44,9 @@ impl Api {
     pub async fn leases_renewed(&self) -> Result<BTreeMap<String, Timestamp>, ClusterError> {
         let leases = kube::Api::<Lease>::namespaced(self.client.clone(), "kube-node-lease");
         let list = self.ask("reading the leases of all nodes", leases.list(&ListParams::default())).await?;
-        let renewed =
+        let renewal_times =
             list.items.into_iter().filter_map(|lease| Some((lease.metadata.name?, lease.spec?.renew_time?.0)));
-        Ok(renewed.collect())
+        Ok(renewal_times.collect())
     }
 
     /// The version that the kubelet last reported, such as `v1.36.1+k3s1`. `None` if it has not reported one.
@@ -86,7 +88,7 @@ impl Api {
     pub async fn keeps_password(&self, node: &str) -> Result<bool, ClusterError> {
         let secrets = kube::Api::<Secret>::namespaced(self.client.clone(), "kube-system");
         let (read, name) = (Read::NodePassword, password_secret(node));
-        let secret = self.ask_for(read.asking(), secrets.get_metadata(&name)).await;
+        let secret = self.ask_for(read.action(), secrets.get_metadata(&name)).await;
         Ok(secret.map_err(|error| error.with_missing_right(&read.right(node)))?.is_some())
     }
 
@@ -109,8 +111,8 @@ impl Api {
     }
 
     pub(crate) async fn node(&self, name: &str) -> Result<Node, ClusterError> {
-        let asking = format!("reading the node {name}");
-        self.ask(&asking, kube::Api::<Node>::all(self.client.clone()).get(name)).await
+        let action = format!("reading the node {name}");
+        self.ask(&action, kube::Api::<Node>::all(self.client.clone()).get(name)).await
     }
 }
 
@@ -136,7 +138,7 @@ pub(crate) fn node_facts(node: &Node) -> KubeNode {
         told: annotations.and_then(reported_settings),
         ready: true_conditions().any(|condition| condition.type_ == "Ready"),
         unschedulable: node.spec.as_ref().and_then(|spec| spec.unschedulable).unwrap_or(false),
-        tainted: node.spec.iter().flat_map(|spec| spec.taints.iter().flatten()).any(keeps_dns_off),
+        tainted: node.spec.iter().flat_map(|spec| spec.taints.iter().flatten()).any(repels_coredns),
         pressure,
         password: None,
         certificates: None,
@@ -169,7 +171,7 @@ fn conditions(node: &Node) -> impl Iterator<Item = &NodeCondition> {
 }
 
 /// Whether the taint keeps CoreDNS off the node, according to the tolerations in K3s' `manifests/coredns.yaml`.
-fn keeps_dns_off(taint: &Taint) -> bool {
+fn repels_coredns(taint: &Taint) -> bool {
     !matches!(
         (taint.key.as_str(), taint.effect.as_str()),
         (_, "PreferNoSchedule") | ("CriticalAddonsOnly", _) | ("node-role.kubernetes.io/control-plane", "NoSchedule")

@@ -25,61 +25,71 @@ const SUFFIXES: [(&str, f64); 10] = [
 pub(crate) fn all_can_take(nodes: &[Node], pods: &[Pod], more: &[&Pod]) -> bool {
     let mut by_node: BTreeMap<&str, Vec<&Pod>> = BTreeMap::new();
     for pod in pods {
-        if let Some(node) = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()).filter(|_| !has_ended(pod)) {
+        if !has_ended(pod)
+            && let Some(node) = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref())
+        {
             by_node.entry(node).or_default().push(pod);
         }
     }
     nodes.iter().all(|node| {
-        let there = by_node.get(node.name_any().as_str()).into_iter().flatten().chain(more);
+        let node_pods = by_node.get(node.name_any().as_str()).into_iter().flatten().chain(more);
         ["cpu", "memory", "pods"].into_iter().all(|resource| {
-            let has = node.status.as_ref().and_then(|status| number(status.allocatable.as_ref()?.get(resource)?));
-            let asked: Option<f64> = there.clone().map(|pod| requested(pod, resource)).sum();
-            has.zip(asked).is_some_and(|(has, asked)| asked <= has)
+            let allocatable =
+                node.status.as_ref().and_then(|status| parse_quantity(status.allocatable.as_ref()?.get(resource)?));
+            let total: Option<f64> = node_pods.clone().map(|pod| requested(pod, resource)).sum();
+            allocatable.zip(total).is_some_and(|(allocatable, total)| total <= allocatable)
         })
     })
 }
 
 /// Whether the node has room for every resource that `pod` requests.
-pub(crate) fn has_room(node: &Node, there: &[&Pod], pod: &Pod) -> bool {
-    let Some(has) = node.status.as_ref().and_then(|status| status.allocatable.as_ref()) else { return true };
+pub(crate) fn has_room(node: &Node, node_pods: &[&Pod], pod: &Pod) -> bool {
+    let Some(allocatable) = node.status.as_ref().and_then(|status| status.allocatable.as_ref()) else { return true };
     let containers =
         pod.spec.iter().flat_map(|spec| spec.containers.iter().chain(spec.init_containers.iter().flatten()));
-    let named = containers
+    let resource_names = containers
         .filter_map(|it| it.resources.as_ref()?.requests.as_ref())
         .flat_map(BTreeMap::keys)
         .map(String::as_str);
-    named
+    resource_names
         .chain(["cpu", "memory", "pods"])
-        .filter(|resource| requested(pod, resource).is_none_or(|much| much > 0.0))
+        .filter(|resource| requested(pod, resource).is_none_or(|amount| amount > 0.0))
         .all(|resource| {
-            let asked: Option<f64> = there.iter().chain([&pod]).map(|pod| requested(pod, resource)).sum();
+            let total: Option<f64> = node_pods.iter().chain([&pod]).map(|pod| requested(pod, resource)).sum();
             // Allow for floating-point rounding in sums of milli-units.
-            has.get(resource).and_then(number).zip(asked).is_some_and(|(has, asked)| asked <= has + 1e-4)
+            allocatable
+                .get(resource)
+                .and_then(parse_quantity)
+                .zip(total)
+                .is_some_and(|(allocatable, total)| total <= allocatable + 1e-4)
         })
 }
 
-/// An init container runs only together with the sidecars that precede it.
+/// The pod's effective request for a resource; `None` if a quantity cannot be parsed. An init container runs only together with
+/// the sidecars that precede it.
 fn requested(pod: &Pod, resource: &str) -> Option<f64> {
     if resource == "pods" {
         return Some(1.0);
     }
     let spec = pod.spec.as_ref()?;
-    let named =
-        |resources: &Option<ResourceRequirements>| resources.as_ref()?.requests.as_ref()?.get(resource).map(number);
-    let of = |container: &Container| named(&container.resources).unwrap_or(Some(0.0));
+    // `None` if there is no request, and `Some(None)` if it cannot be parsed.
+    let request_in = |resources: &Option<ResourceRequirements>| {
+        resources.as_ref()?.requests.as_ref()?.get(resource).map(parse_quantity)
+    };
+    let container_request = |container: &Container| request_in(&container.resources).unwrap_or(Some(0.0));
     let (mut sidecars, mut peak) = (0.0, 0.0_f64);
     for container in spec.init_containers.iter().flatten() {
-        peak = peak.max(sidecars + of(container)?);
+        peak = peak.max(sidecars + container_request(container)?);
         if container.restart_policy.as_deref() == Some("Always") {
-            sidecars += of(container)?;
+            sidecars += container_request(container)?;
         }
     }
-    let running = sidecars + spec.containers.iter().map(of).sum::<Option<f64>>()?;
-    let overhead = spec.overhead.as_ref().and_then(|it| it.get(resource)).map_or(Some(0.0), number)?;
-    Some(named(&spec.resources).unwrap_or(Some(peak.max(running)))? + overhead)
+    let running = sidecars + spec.containers.iter().map(container_request).sum::<Option<f64>>()?;
+    let overhead = spec.overhead.as_ref().and_then(|it| it.get(resource)).map_or(Some(0.0), parse_quantity)?;
+    Some(request_in(&spec.resources).unwrap_or(Some(peak.max(running)))? + overhead)
 }
 
-fn number(quantity: &Quantity) -> Option<f64> {
+fn parse_quantity(quantity: &Quantity) -> Option<f64> {
     SUFFIXES.iter().find_map(|(suffix, unit)| Some(quantity.0.strip_suffix(suffix)?.parse::<f64>().ok()? * unit))
 }
 

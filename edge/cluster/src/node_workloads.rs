@@ -11,7 +11,7 @@ use crate::pods::{has_ended, on_node, pod_facts};
 use crate::{Api, ClusterError, Read, canary_pod};
 
 /// The owner kinds that report their own ready counts, and `Pod` for pods without an owner.
-const NOT_OF_OPERATORS: [&str; 4] = ["Deployment", "StatefulSet", "DaemonSet", "Pod"];
+const BUILT_IN_KINDS: [&str; 4] = ["Deployment", "StatefulSet", "DaemonSet", "Pod"];
 /// The workload kind that represents a Longhorn volume.
 pub const VOLUME: &str = "Volume";
 
@@ -32,8 +32,7 @@ impl Api {
     pub async fn operated_workloads(&self, node: &str) -> Result<Vec<Workload>, ClusterError> {
         let (mut workloads, volumes) =
             tokio::try_join!(self.node_workloads(node), self.custom_objects("longhorn.io", "v1beta2", VOLUME))?;
-        workloads
-            .retain(|workload| NOT_OF_OPERATORS.iter().chain(&SHORT_LIVED_KINDS).all(|kind| *kind != workload.kind));
+        workloads.retain(|workload| BUILT_IN_KINDS.iter().chain(&SHORT_LIVED_KINDS).all(|kind| *kind != workload.kind));
         workloads.extend(volumes.iter().filter_map(volume_in_use));
         Ok(workloads)
     }
@@ -103,11 +102,11 @@ fn life(pod: &Pod) -> PodLife {
 /// of a Deployment's pods a node has. A pod without a controller is its own workload.
 #[must_use]
 pub fn workloads_of_pods(pods: &[NodePod]) -> Vec<Workload> {
-    let mut counted: BTreeMap<(&str, &str, &str), (u32, u32)> = BTreeMap::new();
+    let mut counts: BTreeMap<(&str, &str, &str), (u32, u32)> = BTreeMap::new();
     for pod in pods {
         let owner = pod.owner.as_deref().and_then(|owner| owner.split_once(' '));
         let (kind, name) = owner.unwrap_or(("Pod", &pod.name));
-        let (desired, ready) = counted.entry((kind, &pod.namespace, name)).or_default();
+        let (desired, ready) = counts.entry((kind, &pod.namespace, name)).or_default();
         *desired += 1;
         *ready += u32::from(pod.ready);
     }
@@ -119,7 +118,7 @@ pub fn workloads_of_pods(pods: &[NodePod]) -> Vec<Workload> {
         ready,
         images: Vec::new(),
     };
-    counted.into_iter().map(workload).collect()
+    counts.into_iter().map(workload).collect()
 }
 
 #[cfg(test)]

@@ -21,7 +21,10 @@ impl Api {
     /// The objects of all kinds that report a failure.
     pub async fn unhealthy_objects(&self) -> Result<Vec<UnhealthyObject>, ClusterError> {
         let (reading, error) = self.read_kinds(HealthKind::all()).await;
-        error.map_or_else(|| Ok(reading.unhealthy()), Err)
+        match error {
+            Some(error) => Err(error),
+            None => Ok(reading.unhealthy()),
+        }
     }
 
     /// Also returns the error of the first kind that could not be listed.
@@ -39,7 +42,9 @@ impl Api {
         for (kind, listed) in lists {
             match listed {
                 Ok(Some(objects)) => reading.objects.extend(objects),
-                Ok(None) => drop(reading.unserved.insert(kind.kind.clone())),
+                Ok(None) => {
+                    reading.unserved.insert(kind.kind.clone());
+                }
                 Err(error) => {
                     reading.unread.insert(kind.kind.clone(), error.to_string());
                     first_error.get_or_insert(error);
@@ -68,9 +73,9 @@ impl Api {
             true => ListParams::default().match_any(),
             false => ListParams::default().limit(PAGE),
         };
-        let (asking, mut found) = (format!("listing the {} objects", kind.kind), Vec::new());
+        let (action, mut found) = (format!("listing the {} objects", kind.kind), Vec::new());
         loop {
-            let Some(list) = self.ask_for(&asking, objects.list(&page)).await? else { return Ok(None) };
+            let Some(list) = self.ask_for(&action, objects.list(&page)).await? else { return Ok(None) };
             found.extend(list.items.iter().map(|object| kind.read(&serde_json::json!(object))));
             match list.metadata.continue_.filter(|token| !token.is_empty()) {
                 Some(token) => page = ListParams::default().limit(PAGE).continue_token(&token),

@@ -1,4 +1,5 @@
-//! Chooses the pod of a Deployment that Belay copies or replaces, and verifies that this is safe now.
+//! Chooses the pod of a Deployment that Belay copies or replaces to test whether an operator can start (ADR 0049), and verifies
+//! that this is safe now.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use kube::ResourceExt as _;
 use kube::api::{ListParams, PostParams};
 use kube::core::Selector;
 
-use crate::lingering_pod::HASH;
+use crate::lingering_pod::TEMPLATE_HASH_LABEL;
 use crate::operators::traffic_for_copy;
 use crate::placement::node_of;
 use crate::pods::{has_ended, on_node};
@@ -64,9 +65,9 @@ impl Api {
     /// Prefers the leader, because only a new leader shows that the operator works. `workload` has the form `Deployment shop/web`.
     pub async fn select_old_pod(&self, workload: &str, purpose: SecondPod) -> Result<Selection, ClusterError> {
         let (namespace, name) = workload.split_once(' ').and_then(|(_, it)| it.split_once('/')).unwrap_or_default();
-        let (asking, deployments) =
+        let (action, deployments) =
             (format!("reading {workload}"), kube::Api::<Deployment>::namespaced(self.client.clone(), namespace));
-        let deployment = self.ask_for(&asking, deployments.get(name)).await?;
+        let deployment = self.ask_for(&action, deployments.get(name)).await?;
         let Some(spec) = deployment.and_then(|it| it.spec).filter(|it| it.replicas != Some(0)) else {
             return Ok(Selection::Gone);
         };
@@ -76,20 +77,21 @@ impl Api {
         }
         let Ok(selector) = Selector::try_from(spec.selector) else { return refuse("its selector cannot be read") };
         let mut pods =
-            self.ask(&asking, self.pods_in(namespace).list(&ListParams::default().labels_from(&selector))).await?.items;
+            self.ask(&action, self.pods_in(namespace).list(&ListParams::default().labels_from(&selector))).await?.items;
         let siblings = pods.iter().map(Pod::name_any).collect();
         // The selectors of two Deployments may overlap.
-        let is_own =
-            |pod: &Pod| pod.labels().get(HASH).is_some_and(|hash| set_of(pod) == Some(&format!("{name}-{hash}")));
-        pods.retain(|pod| is_own(pod) && pod.metadata.deletion_timestamp.is_none() && !has_ended(pod));
+        let is_of_deployment = |pod: &Pod| {
+            pod.labels().get(TEMPLATE_HASH_LABEL).is_some_and(|hash| set_of(pod) == Some(&format!("{name}-{hash}")))
+        };
+        pods.retain(|pod| is_of_deployment(pod) && pod.metadata.deletion_timestamp.is_none() && !has_ended(pod));
         let sets: BTreeSet<&str> = pods.iter().filter_map(set_of).collect();
         let is_complete = usize::try_from(spec.replicas.unwrap_or(1)).is_ok_and(|wanted| wanted == pods.len());
         let leases = self.list_cached(Read::Leases, &kube::Api::<Lease>::all(self.client.clone())).await?;
         let pod = pods.iter().max_by_key(|pod| leases.iter().any(|lease| is_held_by(lease, pod)));
-        let (Some(pod), 1, true) =
-            (pod, sets.len(), is_complete && pods.iter().all(|pod| canary_pod::progress(pod).ready))
-        else {
-            return refuse("it is rolling out, or not all of its pods are ready");
+        let is_stable = sets.len() == 1 && is_complete && pods.iter().all(|pod| canary_pod::progress(pod).ready);
+        let pod = match pod {
+            Some(pod) if is_stable => pod,
+            _ => return refuse("it is rolling out, or not all of its pods are ready"),
         };
         if purpose == SecondPod::Copy {
             if let Some(why) = traffic_for_copy(&self.services_in(namespace).await?, pod) {
@@ -104,21 +106,21 @@ impl Api {
             return refuse(&why);
         }
         let sets = kube::Api::<ReplicaSet>::namespaced(self.client.clone(), namespace);
-        let set = self.ask(&asking, sets.get(set_of(pod).unwrap_or_default())).await?;
+        let set = self.ask(&action, sets.get(set_of(pod).unwrap_or_default())).await?;
         let leases = leases.into_iter().filter(|lease| is_held_by(lease, pod)).collect();
         Ok(Selection::Pod(Box::new(OldPod { pod: pod.clone(), set, siblings, leases })))
     }
 
     /// Whether the old pod has ended, and other pods hold its leases.
     pub async fn has_handed_over(&self, old: &OldPod) -> Result<bool, ClusterError> {
-        let asking = format!("waiting for the successor of the Pod {}/{}", old.namespace(), old.pod.name_any());
-        if self.ask_for(&asking, self.pods_in(&old.namespace()).get(&old.pod.name_any())).await?.is_some() {
+        let action = format!("waiting for the successor of the Pod {}/{}", old.namespace(), old.pod.name_any());
+        if self.ask_for(&action, self.pods_in(&old.namespace()).get(&old.pod.name_any())).await?.is_some() {
             return Ok(false);
         }
         for lease in &old.leases {
             let leases = kube::Api::<Lease>::namespaced(self.client.clone(), &lease.namespace().unwrap_or_default());
-            let now = self.ask_for(&asking, leases.get(&lease.name_any())).await?;
-            if now.is_some_and(|now| holder(&now).is_empty() || is_held_by(&now, &old.pod)) {
+            let current = self.ask_for(&action, leases.get(&lease.name_any())).await?;
+            if current.is_some_and(|current| holder(&current).is_empty() || is_held_by(&current, &old.pod)) {
                 return Ok(false);
             }
         }
@@ -129,8 +131,8 @@ impl Api {
         let (name, pods) = (pod.name_any(), self.pods_in(&pod.namespace().unwrap_or_default()));
         let eviction = serde_json::json!({ "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": name },
             "deleteOptions": { "dryRun": ["All"] } });
-        let trial = PostParams { dry_run: true, ..PostParams::default() };
-        let request = pods.create_subresource::<_, serde_json::Value>("eviction", &name, &trial, &eviction);
+        let dry_run = PostParams { dry_run: true, ..PostParams::default() };
+        let request = pods.create_subresource::<_, serde_json::Value>("eviction", &name, &dry_run, &eviction);
         match self.ask(&format!("asking the budgets of the Pod {name}"), request).await {
             Err(ClusterError::Status { status: 429, message, .. }) if message.contains("disruption budget") => {
                 Ok(false)
@@ -146,8 +148,9 @@ impl Api {
         }
         let nodes = kube::Api::<Node>::all(self.client.clone());
         let node = self.ask("reading a node", nodes.get(node_of(pod))).await?;
-        let there = self.pages(Read::Pods, &kube::Api::<Pod>::all(self.client.clone()), &on_node(node_of(pod))).await?;
-        Ok(node_room::has_room(&node, &Vec::from_iter(there.iter().filter(|it| !has_ended(it))), pod))
+        let node_pods =
+            self.pages(Read::Pods, &kube::Api::<Pod>::all(self.client.clone()), &on_node(node_of(pod))).await?;
+        Ok(node_room::has_room(&node, &Vec::from_iter(node_pods.iter().filter(|it| !has_ended(it))), pod))
     }
 
     pub(crate) async fn services_in(&self, namespace: &str) -> Result<Vec<Service>, ClusterError> {
@@ -170,7 +173,8 @@ fn holder(lease: &Lease) -> &str {
     lease.spec.as_ref().and_then(|spec| spec.holder_identity.as_deref()).unwrap_or_default()
 }
 
-/// A leader uses its host name in its identity. A lease that is named after the pod is not handed over.
+/// Whether the pod is the elected holder of the lease. A leader uses its host name in its identity. A lease that is named after
+/// the pod does not count, because it is never handed over.
 pub(crate) fn is_held_by(lease: &Lease, pod: &Pod) -> bool {
     let name = pod.name_any();
     holder(lease).contains(&name) && !lease.name_any().contains(&name)

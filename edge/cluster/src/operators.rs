@@ -1,4 +1,7 @@
 //! Finds the operators of a cluster, and the workloads whose pods cannot be copied or replaced safely.
+//!
+//! Containers keep running through an upgrade, so a ready pod does not show that its operator can start on the new version. Belay
+//! tests that by starting a temporary *copy* of the pod beside it or, with `--restart`, by replacing the pod (ADR 0049).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,95 +15,100 @@ use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::APIService;
 use kube::ResourceExt as _;
 use kube::api::{ListParams, ObjectMeta};
 
-use crate::account_permissions::{AccountPermissions, Place};
+use crate::account_permissions::{AccountPermissions, NamespacedName};
 use crate::old_pod::is_held_by;
 use crate::pods::{blocking, owner, selects};
 use crate::published::has_name_of_controller;
 use crate::second_pod::{SecondPod, floating_image, obstacle};
 use crate::{Api, ClusterError};
 
-/// What makes a workload an operator, or protects its pods. All are by namespace.
+/// The objects that make a workload an operator, or protect its pods.
 #[derive(Default)]
-struct Surroundings {
+struct RelatedObjects {
     permissions: AccountPermissions,
-    /// The names are prefixed with the kind.
-    lease_holders: BTreeSet<Place>,
+    /// The workloads with a pod that holds a Lease. Each name starts with the kind, as in `Deployment web`.
+    lease_holders: BTreeSet<NamespacedName>,
+    /// By namespace.
     services: BTreeMap<String, Vec<Service>>,
     /// The Services that the API server calls.
-    backends: BTreeSet<Place>,
+    webhook_and_api_services: BTreeSet<NamespacedName>,
+    /// The PodDisruptionBudgets that allow no disruption now, by namespace.
     exhausted_budgets: BTreeMap<String, Vec<PodDisruptionBudget>>,
 }
 
 impl Api {
-    /// Sorted by workload.
+    /// The workloads that are operators, or whose pods cannot be replaced safely, sorted by workload.
     pub async fn restart_candidates(&self) -> Result<Vec<RestartCandidate>, ClusterError> {
-        let (around, deployments, stateful_sets, daemon_sets) = tokio::try_join!(
-            self.surroundings(),
-            self.cached::<Deployment>(),
-            self.cached::<StatefulSet>(),
-            self.cached::<DaemonSet>(),
+        let (related, deployments, stateful_sets, daemon_sets) = tokio::try_join!(
+            self.related_objects(),
+            self.list_all_cached::<Deployment>(),
+            self.list_all_cached::<StatefulSet>(),
+            self.list_all_cached::<DaemonSet>(),
         )?;
         let deployments = deployments.iter().filter_map(|it| {
             let spec = it.spec.as_ref()?;
-            Some(around.candidate("Deployment", &it.metadata, &spec.template, Some(spec)))
+            Some(related.candidate("Deployment", &it.metadata, &spec.template, Some(spec)))
         });
         let stateful_sets = stateful_sets
             .iter()
-            .filter_map(|it| Some(around.candidate("StatefulSet", &it.metadata, &it.spec.as_ref()?.template, None)));
+            .filter_map(|it| Some(related.candidate("StatefulSet", &it.metadata, &it.spec.as_ref()?.template, None)));
         let daemon_sets = daemon_sets
             .iter()
-            .filter_map(|it| Some(around.candidate("DaemonSet", &it.metadata, &it.spec.as_ref()?.template, None)));
+            .filter_map(|it| Some(related.candidate("DaemonSet", &it.metadata, &it.spec.as_ref()?.template, None)));
         let all = deployments.chain(stateful_sets).chain(daemon_sets);
         let mut found: Vec<RestartCandidate> = all.filter(|it| it.is_operator || it.obstacle.is_some()).collect();
         found.sort_by(|a, b| a.workload.cmp(&b.workload));
         Ok(found)
     }
 
-    async fn surroundings(&self) -> Result<Surroundings, ClusterError> {
+    async fn related_objects(&self) -> Result<RelatedObjects, ClusterError> {
         let (permissions, lease_holders, validating, mutating, apis, services, budgets) = tokio::try_join!(
             Box::pin(self.account_permissions()),
             self.lease_holders(),
-            self.cached::<ValidatingWebhookConfiguration>(),
-            self.cached::<MutatingWebhookConfiguration>(),
-            self.cached::<APIService>(),
-            self.cached::<Service>(),
-            self.cached::<PodDisruptionBudget>(),
+            self.list_all_cached::<ValidatingWebhookConfiguration>(),
+            self.list_all_cached::<MutatingWebhookConfiguration>(),
+            self.list_all_cached::<APIService>(),
+            self.list_all_cached::<Service>(),
+            self.list_all_cached::<PodDisruptionBudget>(),
         )?;
-        let mut around = Surroundings { permissions, lease_holders, ..Surroundings::default() };
+        let mut related = RelatedObjects { permissions, lease_holders, ..RelatedObjects::default() };
         let validating = validating.into_iter().flat_map(|it| it.webhooks).flatten().map(|it| it.client_config);
         let mutating = mutating.into_iter().flat_map(|it| it.webhooks).flatten().map(|it| it.client_config);
         let webhooks = validating.chain(mutating).filter_map(|it| it.service).map(|it| (it.namespace, it.name));
         let apis = apis.into_iter().filter_map(|it| it.spec?.service).filter_map(|it| it.namespace.zip(it.name));
-        around.backends = webhooks.chain(apis).collect();
+        related.webhook_and_api_services = webhooks.chain(apis).collect();
         for service in services {
-            around.services.entry(service.namespace().unwrap_or_default()).or_default().push(service);
+            related.services.entry(service.namespace().unwrap_or_default()).or_default().push(service);
         }
         for budget in budgets.into_iter().filter(|it| blocking(it).is_some()) {
-            around.exhausted_budgets.entry(budget.namespace().unwrap_or_default()).or_default().push(budget);
+            related.exhausted_budgets.entry(budget.namespace().unwrap_or_default()).or_default().push(budget);
         }
-        Ok(around)
+        Ok(related)
     }
 
-    async fn lease_holders(&self) -> Result<BTreeSet<Place>, ClusterError> {
-        let (mut leases, pods) = tokio::try_join!(self.cached::<Lease>(), self.cached::<Pod>())?;
+    async fn lease_holders(&self) -> Result<BTreeSet<NamespacedName>, ClusterError> {
+        let (mut leases, pods) = tokio::try_join!(self.list_all_cached::<Lease>(), self.list_all_cached::<Pod>())?;
         leases.retain(|lease| lease.namespace().as_deref() != Some("kube-node-lease"));
         let holders = pods.iter().filter(|pod| leases.iter().any(|lease| is_held_by(lease, pod)));
         Ok(holders.filter_map(|pod| pod.namespace().zip(owner(pod))).collect())
     }
 
-    pub(crate) async fn cached<K>(&self) -> Result<Vec<K>, ClusterError>
+    /// Lists the objects of a kind in all namespaces, from the API server's cache.
+    pub(crate) async fn list_all_cached<K>(&self) -> Result<Vec<K>, ClusterError>
     where
         K: kube::Resource<DynamicType = ()> + Clone + serde::de::DeserializeOwned + std::fmt::Debug,
     {
-        let (asking, objects) =
+        let (action, objects) =
             (format!("listing the {} objects", K::kind(&())), kube::Api::<K>::all(self.client.clone()));
-        Ok(self.ask(&asking, objects.list(&ListParams::default().match_any())).await?.items)
+        Ok(self.ask(&action, objects.list(&ListParams::default().match_any())).await?.items)
     }
 }
 
 const ONE_POD_AT_A_TIME: &str = "its old pod must end before a new one starts";
 
-impl Surroundings {
+impl RelatedObjects {
+    /// Whether a workload is an operator, and what prevents copying or replacing its pods. `deployment` is `None` for a
+    /// StatefulSet or DaemonSet.
     fn candidate(
         &self,
         kind: &str,
@@ -109,6 +117,7 @@ impl Surroundings {
         deployment: Option<&DeploymentSpec>,
     ) -> RestartCandidate {
         let namespace = object.namespace.clone().unwrap_or_default();
+        // Stands for any pod of the workload when selectors are matched.
         let metadata = ObjectMeta { namespace: Some(namespace.clone()), ..pods.metadata.clone().unwrap_or_default() };
         let pod = Pod { metadata, ..Pod::default() };
         let account =
@@ -117,9 +126,11 @@ impl Surroundings {
         let name = object.name.as_deref().unwrap_or_default();
         let services = self.services.get(&namespace).into_iter().flatten();
         let services: Vec<&Service> = services.filter(|it| selector_of(it, &pod).is_some()).collect();
-        let is_operator = services.iter().any(|it| self.backends.contains(&(namespace.clone(), it.name_any())))
-            || self.lease_holders.contains(&(namespace.clone(), format!("{kind} {name}")))
-            || self.permissions.write_custom_resources.contains(&account);
+        let serves_webhook_or_api =
+            services.iter().any(|it| self.webhook_and_api_services.contains(&(namespace.clone(), it.name_any())));
+        let holds_lease = self.lease_holders.contains(&(namespace.clone(), format!("{kind} {name}")));
+        let is_operator =
+            serves_webhook_or_api || holds_lease || self.permissions.write_custom_resources.contains(&account);
         let is_ingress_controller = self.permissions.write_route_status.contains(&account)
             || is_operator
                 && services.iter().any(|it| it.spec.as_ref().is_some_and(|spec| has_name_of_controller(it, spec)));
@@ -150,7 +161,8 @@ pub(crate) fn selector_of<'a>(service: &'a Service, pod: &Pod) -> Option<&'a BTr
         .then_some(selector)
 }
 
-/// A copy never becomes ready, which keeps it out of every Service that does not publish unready pods.
+/// Names a Service that would send traffic to a copy of this pod, as a clause. A copy never becomes ready, so only a Service
+/// that publishes unready pods would.
 pub(crate) fn traffic_for_copy<'a>(services: impl IntoIterator<Item = &'a Service>, pod: &Pod) -> Option<String> {
     let publishes_unready =
         |it: &Service| it.spec.as_ref().is_some_and(|spec| spec.publish_not_ready_addresses == Some(true));

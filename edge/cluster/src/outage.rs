@@ -61,7 +61,7 @@ pub fn outages(probes: &[Probe]) -> Vec<Outage> {
     let probes = mark_severed(probes);
     let mut found = Vec::new();
     let mut last_up: Option<Probe> = None;
-    let mut open: Option<Open> = None;
+    let mut open: Option<OpenOutage> = None;
     for probe in &probes {
         if probe.is_up() {
             if let Some(open) = open.take() {
@@ -69,7 +69,7 @@ pub fn outages(probes: &[Probe]) -> Vec<Outage> {
             }
             last_up = Some(*probe);
         } else {
-            open.get_or_insert_with(|| Open::begin(last_up, probe)).add(probe);
+            open.get_or_insert_with(|| OpenOutage::begin(last_up, probe)).add(probe);
         }
     }
     found.extend(open.map(|open| open.close(None)));
@@ -77,23 +77,23 @@ pub fn outages(probes: &[Probe]) -> Vec<Outage> {
 }
 
 /// How long it may take to notice that the SSH connection is lost, in microseconds. Probes hang during that time.
-const UNNOTICED: u64 = 25_000_000;
+const SSH_LOSS_DETECTION_MICROS: u64 = 25_000_000;
 /// How long before the loss was noticed a probe may have failed because of it, in microseconds.
-const UNDER_WAY: u64 = 300_000;
+const IN_FLIGHT_MICROS: u64 = 300_000;
 
 /// Marks the probes that failed because the SSH connection was lost. The loss is noticed only after some time. Probes
 /// that hung until then, or that broke off together with the connection, say nothing about the server. Probes that
 /// broke off earlier do count, because the server may have closed their connections.
 fn mark_severed(probes: &[Probe]) -> Vec<Probe> {
     let mut marked = probes.to_vec();
-    let mut noticed = None;
+    let mut loss_noticed_at = None;
     for probe in marked.iter_mut().rev() {
-        let within = |limit: u64| noticed.is_some_and(|at: u64| probe.end().saturating_add(limit) >= at);
+        let within = |limit: u64| loss_noticed_at.is_some_and(|at: u64| probe.end().saturating_add(limit) >= at);
         match probe.answer {
-            Answer::Severed => noticed = Some(probe.at),
-            Answer::Timeout if within(UNNOTICED) => probe.answer = Answer::Severed,
-            Answer::Broken if within(UNDER_WAY) => probe.answer = Answer::Severed,
-            _ => noticed = None,
+            Answer::Severed => loss_noticed_at = Some(probe.at),
+            Answer::Timeout if within(SSH_LOSS_DETECTION_MICROS) => probe.answer = Answer::Severed,
+            Answer::Broken if within(IN_FLIGHT_MICROS) => probe.answer = Answer::Severed,
+            _ => loss_noticed_at = None,
         }
     }
     marked
@@ -113,14 +113,14 @@ pub(crate) fn total(outages: &[Outage]) -> Span {
 }
 
 /// An outage whose end has not been found yet.
-struct Open {
+struct OpenOutage {
     from: u64,
     seen_to_begin: bool,
     last_end: u64,
     causes: Causes,
 }
 
-impl Open {
+impl OpenOutage {
     fn begin(last_up: Option<Probe>, first: &Probe) -> Self {
         Self {
             from: last_up.map_or(first.at, |up| up.at),

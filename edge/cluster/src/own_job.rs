@@ -12,7 +12,7 @@ use crate::Api;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// After this many seconds Kubernetes itself deletes a finished Job that Belay could not delete.
-const KEPT_SECONDS: u64 = 60;
+const TTL_SECONDS: u64 = 60;
 
 impl Api {
     /// Creates the Job, waits until it completes, and deletes it.
@@ -66,13 +66,14 @@ fn job_of(check: &str, manifest: &str, within: Span) -> Result<Job, String> {
     let mut job: Value = belay_user_yaml::read_foreign_yaml(manifest)
         .map_err(|error| format!("the manifest cannot be read: {error}"))?;
     let is_job = job.get("kind").is_some_and(|kind| kind == "Job");
-    let Some(parts) = job.as_object_mut().filter(|_| is_job) else {
-        return Err("the manifest is not a Job".to_owned());
+    let parts = match job.as_object_mut() {
+        Some(parts) if is_job => parts,
+        _ => return Err("the manifest is not a Job".to_owned()),
     };
     let metadata = parts.entry("metadata").or_insert_with(|| json!({}));
     if let Some(metadata) = metadata.as_object_mut() {
-        for fixed in ["name", "uid", "resourceVersion", "creationTimestamp"] {
-            metadata.remove(fixed);
+        for field in ["name", "uid", "resourceVersion", "creationTimestamp"] {
+            metadata.remove(field);
         }
         metadata.insert("generateName".to_owned(), json!(format!("belay-{}-", name_part(check))));
         if let Some(labels) = metadata.entry("labels").or_insert_with(|| json!({})).as_object_mut() {
@@ -80,7 +81,7 @@ fn job_of(check: &str, manifest: &str, within: Span) -> Result<Job, String> {
         }
     }
     if let Some(spec) = parts.get_mut("spec").and_then(Value::as_object_mut) {
-        spec.insert("ttlSecondsAfterFinished".to_owned(), json!(KEPT_SECONDS));
+        spec.insert("ttlSecondsAfterFinished".to_owned(), json!(TTL_SECONDS));
         spec.insert("activeDeadlineSeconds".to_owned(), json!(within.as_seconds().max(1)));
         // Belay does the retries itself, until the check times out.
         spec.entry("backoffLimit").or_insert_with(|| json!(0));
@@ -98,11 +99,11 @@ fn name_part(check: &str) -> String {
 /// Whether the Job has completed or failed; `None` while it runs.
 fn verdict(job: &Job) -> Option<Result<(), String>> {
     let conditions = job.status.as_ref()?.conditions.as_ref()?;
-    let held = |kind: &str| conditions.iter().find(|found| found.type_ == kind && found.status == "True");
-    if held("Complete").is_some() {
+    let true_condition = |kind: &str| conditions.iter().find(|found| found.type_ == kind && found.status == "True");
+    if true_condition("Complete").is_some() {
         return Some(Ok(()));
     }
-    let failed = held("Failed")?;
+    let failed = true_condition("Failed")?;
     let reason = failed.message.clone().or_else(|| failed.reason.clone()).unwrap_or_default();
     Some(Err(format!("the Job failed ({reason})")))
 }

@@ -1,3 +1,5 @@
+//! Reads objects of any kind that a user names, such as in an application check.
+
 use std::collections::BTreeMap;
 
 use kube::ResourceExt as _;
@@ -18,15 +20,15 @@ impl Api {
         namespace: &str,
         name: &str,
     ) -> Result<Option<Value>, ClusterError> {
-        let asking = format!("reading {kind} {name}");
-        let Some((resource, capabilities)) = self.find_kind(&asking, api_version, kind).await? else { return Ok(None) };
+        let action = format!("reading {kind} {name}");
+        let Some((resource, capabilities)) = self.find_kind(&action, api_version, kind).await? else { return Ok(None) };
         let objects = match (capabilities.scope, namespace) {
             (Scope::Cluster, _) => kube::Api::<DynamicObject>::all_with(self.client.clone(), &resource),
             (Scope::Namespaced, "") => kube::Api::default_namespaced_with(self.client.clone(), &resource),
             (Scope::Namespaced, namespace) => kube::Api::namespaced_with(self.client.clone(), namespace, &resource),
         };
-        let object = self.ask_for(&asking, objects.get(name)).await?;
-        let unreadable = |error: serde_json::Error| ClusterError::Unreadable { asking, why: error.to_string() };
+        let object = self.ask_for(&action, objects.get(name)).await?;
+        let unreadable = |error: serde_json::Error| ClusterError::Unreadable { asking: action, why: error.to_string() };
         object.map(|object| serde_json::to_value(object).map_err(unreadable)).transpose()
     }
 
@@ -38,23 +40,23 @@ impl Api {
         kind: &str,
         namespace: &str,
     ) -> Result<Option<BTreeMap<String, Value>>, ClusterError> {
-        let asking = format!("listing the {kind} objects");
-        let Some((resource, capabilities)) = self.find_kind(&asking, api_version, kind).await? else { return Ok(None) };
+        let action = format!("listing the {kind} objects");
+        let Some((resource, capabilities)) = self.find_kind(&action, api_version, kind).await? else { return Ok(None) };
         let objects = match (capabilities.scope, namespace) {
             (Scope::Cluster, _) | (_, "") => kube::Api::<DynamicObject>::all_with(self.client.clone(), &resource),
             (Scope::Namespaced, namespace) => kube::Api::namespaced_with(self.client.clone(), namespace, &resource),
         };
-        let named = |object: DynamicObject| {
-            let place = object.namespace().map_or_else(String::new, |namespace| format!("{namespace}/"));
-            (format!("{place}{}", object.name_any()), serde_json::json!(object))
+        let with_name = |object: DynamicObject| {
+            let prefix = object.namespace().map_or_else(String::new, |namespace| format!("{namespace}/"));
+            (format!("{prefix}{}", object.name_any()), serde_json::json!(object))
         };
-        Ok(Some(self.ask(&asking, objects.list(&ListParams::default())).await?.into_iter().map(named).collect()))
+        Ok(Some(self.ask(&action, objects.list(&ListParams::default())).await?.into_iter().map(with_name).collect()))
     }
 
     /// The plural names in URLs are irregular, so they are looked up in the cluster.
     pub(crate) async fn find_kind(
         &self,
-        asking: &str,
+        action: &str,
         api_version: &str,
         kind: &str,
     ) -> Result<Option<(ApiResource, ApiCapabilities)>, ClusterError> {
@@ -66,6 +68,6 @@ impl Api {
                 found => found.map(Some),
             }
         };
-        Ok(self.ask_for(asking, found).await?.flatten())
+        Ok(self.ask_for(action, found).await?.flatten())
     }
 }

@@ -11,15 +11,21 @@ use crate::charts::{is_managed, target_namespace};
 use crate::{Api, ClusterError};
 
 impl Api {
+    /// The UID of each CRD, and the UIDs of the Helm records of each HelmChart. A release that is being uninstalled has none.
     pub async fn owners(&self) -> Result<Owners, ClusterError> {
         // A HelmChart that a user deletes is marked before its release is uninstalled, so the charts are read last.
         let (definitions, revisions) = tokio::try_join!(self.definition_uids(), self.helm_revisions())?;
         let mut owners = Owners { definitions, ..Owners::default() };
         for chart in self.helm_charts().await?.iter().filter(|chart| is_managed(chart)) {
             let (namespace, name) = (target_namespace(chart), chart.name_any());
-            let own = || revisions.iter().filter(|it| it.namespace == namespace && it.release == name);
-            let is_uninstalling = own().max_by_key(|it| it.number).is_some_and(|it| it.status == "uninstalling");
-            let records = own().filter(|_| !is_uninstalling).filter_map(|it| it.secret.uid.clone()).collect();
+            let release_revisions = || revisions.iter().filter(|it| it.namespace == namespace && it.release == name);
+            let is_uninstalling =
+                release_revisions().max_by_key(|it| it.number).is_some_and(|it| it.status == "uninstalling");
+            let records = if is_uninstalling {
+                Default::default()
+            } else {
+                release_revisions().filter_map(|it| it.secret.uid.clone()).collect()
+            };
             owners.releases.insert(format!("{namespace}/{name}"), records);
         }
         Ok(owners)

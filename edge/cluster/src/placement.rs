@@ -32,16 +32,19 @@ pub(crate) struct Placement<'a> {
 }
 
 impl<'a> Placement<'a> {
-    /// `leaves` says which pods of the drained node count as gone.
+    /// `is_leaving` says which pods of the drained node count as gone.
     pub(crate) fn new(
         (nodes, pods, namespaces): Cluster<'a>,
         volumes: &'a BTreeMap<(&'a str, &'a str), &'a PersistentVolume>,
         drained: &'a str,
-        leaves: impl Fn(&Pod) -> bool,
+        is_leaving: impl Fn(&Pod) -> bool,
     ) -> Self {
         let mut by_node: BTreeMap<&str, Vec<&Pod>> = BTreeMap::new();
-        for pod in pods.iter().filter(|pod| !(has_ended(pod) || node_of(pod) == drained && leaves(pod))) {
-            by_node.entry(node_of(pod)).or_default().push(pod);
+        for pod in pods {
+            let is_gone = has_ended(pod) || (node_of(pod) == drained && is_leaving(pod));
+            if !is_gone {
+                by_node.entry(node_of(pod)).or_default().push(pod);
+            }
         }
         let nodes =
             nodes.iter().map(|node| (node, by_node.remove(node.name_any().as_str()).unwrap_or_default())).collect();
@@ -50,13 +53,18 @@ impl<'a> Placement<'a> {
 
     /// Puts the pod on the fitting node with the fewest pods, or says why none fits.
     pub(crate) fn place(&mut self, pod: &'a Pod) -> Result<(), &'static str> {
-        let place = self.find_node(pod)?;
-        self.nodes.get_mut(place).into_iter().for_each(|(_, pods)| pods.push(pod));
+        let index = self.find_node(pod)?;
+        if let Some((_, pods)) = self.nodes.get_mut(index) {
+            pods.push(pod);
+        }
         Ok(())
     }
 
     fn find_node(&self, pod: &Pod) -> Result<usize, &'static str> {
-        let spec = pod.spec.as_ref().filter(|_| !names_its_node(pod)).ok_or("it selects this node by name")?;
+        let spec = match &pod.spec {
+            Some(spec) if !names_its_node(pod) => spec,
+            _ => return Err("it selects this node by name"),
+        };
         let namespace = pod.namespace().unwrap_or_default();
         let claims = claims_of(pod);
         let volumes: Vec<&PersistentVolume> = claims
@@ -71,18 +79,18 @@ impl<'a> Placement<'a> {
             ("its volume is on this node", &|node, _| volumes.iter().all(|volume| node_terms::reaches(node, volume))),
             ("its node selector or affinity matches no other node", &|node, _| node_terms::is_selected(node, spec)),
             ("it does not tolerate the taints of the other nodes", &|node, _| node_terms::is_tolerated(node, spec)),
-            ("its host port is in use on the other nodes", &|_, there| has_free_ports(spec, there)),
+            ("its host port is in use on the other nodes", &|_, node_pods| has_free_ports(spec, node_pods)),
             ("its pod affinity or spread constraints allow no other node", &|node, _| neighbours.allow(node)),
-            ("no other node has room for it", &|node, there| has_room(node, there, pod)),
+            ("no other node has room for it", &|node, node_pods| has_room(node, node_pods, pod)),
         ];
-        let mut fitting: Vec<_> = self.nodes.iter().enumerate().collect();
+        let mut candidates: Vec<_> = self.nodes.iter().enumerate().collect();
         for (why, fits) in filters {
-            fitting.retain(|(_, (node, there))| fits(node, there));
-            if fitting.is_empty() {
+            candidates.retain(|(_, (node, node_pods))| fits(node, node_pods));
+            if candidates.is_empty() {
                 return Err(why);
             }
         }
-        Ok(fitting.iter().min_by_key(|(_, (_, there))| there.len()).map_or(0, |(place, _)| *place))
+        Ok(candidates.iter().min_by_key(|(_, (_, node_pods))| node_pods.len()).map_or(0, |(index, _)| *index))
     }
 }
 
@@ -103,10 +111,13 @@ fn names_its_node(pod: &Pod) -> bool {
     of_controllers.filter_map(|it| it.fields_v1.as_ref()).any(|fields| fields.0.pointer("/f:spec/f:nodeName").is_some())
 }
 
-fn has_free_ports(spec: &PodSpec, there: &[&Pod]) -> bool {
+fn has_free_ports(spec: &PodSpec, node_pods: &[&Pod]) -> bool {
     host_ports(spec).iter().all(|(port, protocol, address)| {
-        let mut taken = there.iter().filter_map(|pod| pod.spec.as_ref()).flat_map(host_ports);
-        !taken.any(|other| (other.0, other.1) == (*port, protocol) && other.2.zip(*address).is_none_or(|(a, b)| a == b))
+        let mut taken = node_pods.iter().filter_map(|pod| pod.spec.as_ref()).flat_map(host_ports);
+        !taken.any(|(other_port, other_protocol, other_address)| {
+            let addresses_overlap = other_address.zip(*address).is_none_or(|(a, b)| a == b);
+            other_port == *port && other_protocol == *protocol && addresses_overlap
+        })
     })
 }
 

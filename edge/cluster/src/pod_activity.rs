@@ -15,7 +15,8 @@ use crate::{Api, ClusterError, canary_pod};
 impl Api {
     /// What the pods are doing, without Belay's own.
     pub async fn pod_activity(&self) -> Result<PodActivity, ClusterError> {
-        Ok(self.pods_with_activity().await?.1)
+        let (_, activity) = self.pods_with_activity().await?;
+        Ok(activity)
     }
 
     /// The pods of applications that have not ended and are not ready, with the kubelet's or the scheduler's reason.
@@ -81,7 +82,9 @@ fn activity(pods: &[Pod], pulls: &[Event], warnings: &[Event]) -> PodActivity {
             }
         }
         let why = stuck(pod).or_else(|| Some(Stuck::NoContainer { why: last_warning(pod, warnings)? }));
-        found.stuck.extend(why.map(|why| (format!("{namespace}/{}", pod.name_any()), why)));
+        if let Some(why) = why {
+            found.stuck.insert(format!("{namespace}/{}", pod.name_any()), why);
+        }
     }
     found
 }
@@ -113,13 +116,14 @@ pub(crate) fn containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
 /// The image of the first container that the kubelet is about to create, if none runs yet.
 fn images_awaited(pod: &Pod) -> impl Iterator<Item = &String> {
     let next = containers(pod).find(|it| it.state.as_ref().is_none_or(|state| state.terminated.is_none()));
-    let is_created = |it: &&ContainerStatus| {
+    let is_being_created = |it: &&ContainerStatus| {
         let reason = it.state.as_ref().and_then(|state| state.waiting.as_ref()?.reason.as_deref());
         matches!(reason, Some("ContainerCreating" | "PodInitializing"))
     };
-    next.filter(is_created).map(|it| &it.image).into_iter()
+    next.filter(is_being_created).map(|it| &it.image).into_iter()
 }
 
+/// Why the pod cannot start, if its status shows a reason.
 pub(crate) fn stuck(pod: &Pod) -> Option<Stuck> {
     if has_ended(pod) {
         return None;

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{Container, EnvVar, Pod, PodReadinessGate};
 use kube::ResourceExt as _;
 use kube::api::PostParams;
 
-use crate::lingering_pod::HASH;
+use crate::lingering_pod::TEMPLATE_HASH_LABEL;
 use crate::pod_activity::containers;
 use crate::restart::{COPY, RESTART, UNTIL, full_name, owners, until};
 use crate::{Api, ApiEndpoint, ClusterError, Ending, OldPod};
@@ -19,21 +19,21 @@ const GRACE_SECONDS: i64 = 5;
 const GONE_WITHIN: Duration = Duration::from_secs(30);
 
 impl Api {
-    /// With `server`, the copy talks only to that API server. Returns its name with its namespace.
+    /// Creates the copy, and returns its `namespace/name`. With `server`, the copy talks only to that API server.
     pub async fn start_copy(
         &self,
         old: &OldPod,
         server: Option<&ApiEndpoint>,
         now: Timestamp,
     ) -> Result<String, ClusterError> {
-        let asking = format!("creating a copy of the Pod {}", old.pod.name_any());
+        let action = format!("creating a copy of the Pod {}", old.pod.name_any());
         let Some(copy) = copy_of(old, server, now) else {
             return Err(ClusterError::Unreadable {
-                asking,
+                asking: action,
                 why: "its status does not say which image it runs".to_owned(),
             });
         };
-        Ok(full_name(&self.ask(&asking, self.pods_in(&old.namespace()).create(&PostParams::default(), &copy)).await?))
+        Ok(full_name(&self.ask(&action, self.pods_in(&old.namespace()).create(&PostParams::default(), &copy)).await?))
     }
 
     /// Waits until the copy is gone, so that its memory is free for the next one.
@@ -55,7 +55,7 @@ fn copy_of(old: &OldPod, server: Option<&ApiEndpoint>, now: Timestamp) -> Option
     pod.metadata.generate_name = Some(format!("{}-belay-", old.set.name_any()));
     pod.metadata.owner_references = Some(owners(&old.pod, false));
     pod.metadata.finalizers = None;
-    pod.labels_mut().remove(HASH);
+    pod.labels_mut().remove(TEMPLATE_HASH_LABEL);
     pod.labels_mut().insert(RESTART.to_owned(), COPY.to_owned());
     pod.annotations_mut().insert(UNTIL.to_owned(), until(now));
     let spec = pod.spec.get_or_insert_default();
@@ -64,7 +64,8 @@ fn copy_of(old: &OldPod, server: Option<&ApiEndpoint>, now: Timestamp) -> Option
     spec.termination_grace_period_seconds = Some(GRACE_SECONDS);
     spec.readiness_gates = Some(vec![PodReadinessGate { condition_type: RESTART.to_owned() }]);
     // The kubelet would evict other pods for a critical one.
-    (spec.priority, spec.priority_class_name) = (None, None);
+    spec.priority = None;
+    spec.priority_class_name = None;
     for container in spec.containers.iter_mut().chain(spec.init_containers.iter_mut().flatten()) {
         pin_image(container, &old.pod)?;
         // The hook may deregister what the original still serves.
@@ -79,6 +80,8 @@ fn copy_of(old: &OldPod, server: Option<&ApiEndpoint>, now: Timestamp) -> Option
     Some(pod)
 }
 
+/// Makes the container use the image ID that the original runs. `None` if its status has none.
+///
 /// The ID is `NAME@DIGEST` for a pulled image. That of an imported image is known only to its node. Docker puts a scheme in front.
 fn pin_image(container: &mut Container, original: &Pod) -> Option<()> {
     let status = containers(original).find(|it| it.name == container.name)?;

@@ -82,17 +82,20 @@ pub(crate) struct Related {
 impl Related {
     /// The facts of the pods that have not ended, each with its volumes, budgets and leases.
     pub(crate) fn pods_of(&self, node: &str, pods: &[Pod]) -> NodePods {
-        let bound: BTreeMap<(&str, &str), NodeVolume> = self.volumes.iter().filter_map(bound_volume).collect();
+        let node_volumes_by_claim: BTreeMap<(&str, &str), NodeVolume> =
+            self.volumes.iter().filter_map(bound_volume).collect();
         let mut blocking_budgets = Vec::new();
         let active: Vec<&Pod> = pods.iter().filter(|pod| !has_ended(pod)).collect();
-        let mut found: Vec<NodePod> = active.iter().map(|pod| pod_facts(pod, &bound)).collect();
+        let mut found: Vec<NodePod> = active.iter().map(|pod| pod_facts(pod, &node_volumes_by_claim)).collect();
         for budget in &self.budgets {
             let mut selects_any = false;
             for (facts, _) in found.iter_mut().zip(&active).filter(|(_, pod)| selects(budget, pod)) {
                 facts.budgets.push(budget.name_any());
                 selects_any = true;
             }
-            blocking_budgets.extend(blocking(budget).filter(|_| selects_any));
+            if selects_any && let Some(facts) = blocking(budget) {
+                blocking_budgets.push(facts);
+            }
         }
         for lease in &self.leases {
             assign_lease(&mut found, lease);
@@ -110,9 +113,9 @@ fn assign_lease(pods: &mut [NodePod], lease: &Lease) {
     let Some(spec) = &lease.spec else { return };
     let Some(holder) = spec.holder_identity.as_deref().and_then(|id| id.split('_').next()) else { return };
     let (namespace, seconds) = (lease.namespace().unwrap_or_default(), spec.lease_duration_seconds);
-    let several = pods.iter().filter(|pod| pod.name == holder).count() > 1;
+    let is_ambiguous = pods.iter().filter(|pod| pod.name == holder).count() > 1;
     let mut named = pods.iter_mut().filter(|pod| pod.name == holder);
-    if let Some(pod) = named.find(|pod| !several || pod.namespace == namespace) {
+    if let Some(pod) = named.find(|pod| !is_ambiguous || pod.namespace == namespace) {
         let seconds = seconds.and_then(|seconds| u32::try_from(seconds).ok()).unwrap_or(0);
         pod.leases.push(HeldLease { lease: format!("{namespace}/{}", lease.name_any()), seconds });
     }
@@ -124,7 +127,7 @@ pub(crate) fn has_ended(pod: &Pod) -> bool {
     matches!(phase, Some("Succeeded" | "Failed"))
 }
 
-pub(crate) fn pod_facts(pod: &Pod, bound: &BTreeMap<(&str, &str), NodeVolume>) -> NodePod {
+pub(crate) fn pod_facts(pod: &Pod, node_volumes_by_claim: &BTreeMap<(&str, &str), NodeVolume>) -> NodePod {
     let (namespace, name) = (pod.namespace().unwrap_or_default(), pod.name_any());
     let conditions = pod.status.iter().filter_map(|status| status.conditions.as_ref()).flatten();
     let ready = conditions.filter(|condition| condition.type_ == "Ready").any(|condition| condition.status == "True");
@@ -147,7 +150,7 @@ pub(crate) fn pod_facts(pod: &Pod, bound: &BTreeMap<(&str, &str), NodeVolume>) -
         empty_dirs: volumes().filter(on_disk).map(|volume| volume.name.clone()).collect(),
         node_volumes: claims_of(pod)
             .into_iter()
-            .filter_map(|claim| bound.get(&(namespace.as_str(), claim.as_str())).cloned())
+            .filter_map(|claim| node_volumes_by_claim.get(&(namespace.as_str(), claim.as_str())).cloned())
             .collect(),
         namespace,
         name,
@@ -156,12 +159,12 @@ pub(crate) fn pod_facts(pod: &Pod, bound: &BTreeMap<(&str, &str), NodeVolume>) -
 }
 
 pub(crate) fn claims_of(pod: &Pod) -> Vec<String> {
-    let claimed = |volume: &Volume| match (&volume.persistent_volume_claim, &volume.ephemeral) {
+    let claim_name = |volume: &Volume| match (&volume.persistent_volume_claim, &volume.ephemeral) {
         (Some(claim), _) => Some(claim.claim_name.clone()),
         (None, Some(_)) => Some(format!("{}-{}", pod.name_any(), volume.name)),
         (None, None) => None,
     };
-    pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten()).filter_map(claimed).collect()
+    pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten()).filter_map(claim_name).collect()
 }
 
 /// The controller of a pod, such as `StatefulSet db`. For a ReplicaSet of a Deployment it is the Deployment, as in
@@ -169,7 +172,7 @@ pub(crate) fn claims_of(pod: &Pod) -> Vec<String> {
 pub(crate) fn owner(pod: &Pod) -> Option<String> {
     let owners = pod.owner_references();
     let owner = owners.iter().find(|owner| owner.controller == Some(true)).or_else(|| owners.first())?;
-    let hash = pod.labels().get(TEMPLATE_HASH).filter(|_| owner.kind == "ReplicaSet");
+    let hash = if owner.kind == "ReplicaSet" { pod.labels().get(TEMPLATE_HASH) } else { None };
     let deployment = hash.and_then(|hash| owner.name.strip_suffix(hash.as_str())?.strip_suffix('-'));
     Some(match deployment {
         Some(name) => format!("Deployment {name}"),
@@ -208,19 +211,19 @@ pub(crate) fn selects(budget: &PodDisruptionBudget, pod: &Pod) -> bool {
 /// The facts of a budget that allows no disruption now; `None` if it allows one.
 pub(crate) fn blocking(budget: &PodDisruptionBudget) -> Option<DisruptionBudget> {
     let number = |n: Option<i32>| n.and_then(|n| u64::try_from(n).ok()).unwrap_or(0);
-    let asked = budget.spec.as_ref().and_then(|spec| {
+    let requirement = budget.spec.as_ref().and_then(|spec| {
         let text = |value: &IntOrString| match value {
             IntOrString::Int(number) => number.to_string(),
             IntOrString::String(text) => text.clone(),
         };
-        let least = spec.min_available.as_ref().map(|value| format!("minAvailable {}", text(value)));
-        least.or_else(|| spec.max_unavailable.as_ref().map(|value| format!("maxUnavailable {}", text(value))))
+        let min_available = spec.min_available.as_ref().map(|value| format!("minAvailable {}", text(value)));
+        min_available.or_else(|| spec.max_unavailable.as_ref().map(|value| format!("maxUnavailable {}", text(value))))
     });
     let status = budget.status.as_ref().filter(|status| status.disruptions_allowed.unwrap_or(0) <= 0);
     status.map(|status| DisruptionBudget {
         namespace: budget.namespace().unwrap_or_default(),
         name: budget.name_any(),
-        asks: asked.unwrap_or_default(),
+        asks: requirement.unwrap_or_default(),
         healthy: number(status.current_healthy),
         expected: number(status.expected_pods),
     })

@@ -58,8 +58,8 @@ impl Api {
     pub async fn write_policy_status(&self, status: &UpgradePolicyStatus) -> Result<(), ClusterError> {
         let policies = kube::Api::<UpgradePolicy>::all(self.client.clone());
         let patch = Patch::Merge(serde_json::json!({ "status": status }));
-        let asking = "writing the status of UpgradePolicy/default";
-        self.ask(asking, policies.patch_status(NAME, &PatchParams::apply("belay"), &patch)).await.map(drop)
+        let action = "writing the status of UpgradePolicy/default";
+        self.ask(action, policies.patch_status(NAME, &PatchParams::apply("belay"), &patch)).await.map(drop)
     }
 
     /// The releases that the kubelets report, the oldest first. This costs much less than the facts of all nodes.

@@ -18,7 +18,7 @@ use crate::address::Address;
 use crate::charts::path_on_servers;
 use crate::{Api, ClusterError, Endpoint, tls};
 
-const ASKING: &str = "reading the security posture";
+const ACTION: &str = "reading the security posture";
 const ANONYMOUS_TIME: Duration = Duration::from_secs(10);
 /// A missing tunnel is reported at once, so only a kubelet that hangs takes this long.
 const KUBELET_TIME: Duration = Duration::from_secs(3);
@@ -45,22 +45,22 @@ impl Api {
     /// access reviews.
     pub async fn allows_everything(&self) -> Result<Option<bool>, ClusterError> {
         let unreadable =
-            |error: serde_json::Error| ClusterError::Unreadable { asking: ASKING.to_owned(), why: error.to_string() };
-        let served = match self.get(ASKING, "/apis/authorization.k8s.io/v1", MAX_ANSWER).await? {
+            |error: serde_json::Error| ClusterError::Unreadable { asking: ACTION.to_owned(), why: error.to_string() };
+        let api_resources = match self.get(ACTION, "/apis/authorization.k8s.io/v1", MAX_ANSWER).await? {
             (StatusCode::NOT_FOUND, _) => return Ok(None),
             (status, text) if !status.is_success() => {
-                return Err(ClusterError::of_status(ASKING, status.as_u16(), &text));
+                return Err(ClusterError::of_status(ACTION, status.as_u16(), &text));
             }
             (_, text) => serde_json::from_str::<Value>(&text).map_err(unreadable)?,
         };
-        if !served.to_string().contains("\"subjectaccessreviews\"") {
+        if !api_resources.to_string().contains("\"subjectaccessreviews\"") {
             return Ok(None);
         }
         let nothing = json!({ "group": "belay.invalid", "resource": "nothing", "verb": "nothing" });
         let review = json!({ "metadata": {}, "spec": { "user": "belay:nobody", "resourceAttributes": nothing } });
         let review: SubjectAccessReview = serde_json::from_value(review).map_err(unreadable)?;
         let reviews = kube::Api::<SubjectAccessReview>::all(self.client.clone());
-        Ok(self.ask(ASKING, reviews.create(&PostParams::default(), &review)).await?.status.map(|it| it.allowed))
+        Ok(self.ask(ACTION, reviews.create(&PostParams::default(), &review)).await?.status.map(|it| it.allowed))
     }
 
     /// Whether the API server has counted a call of this admission plugin. If not, the plugin may still be enabled.
@@ -73,11 +73,11 @@ impl Api {
     /// Who is bound to `cluster-admin` in the whole cluster, such as `group system:masters`.
     pub async fn cluster_admins(&self) -> Result<BTreeSet<String>, ClusterError> {
         let bindings = kube::Api::<ClusterRoleBinding>::all(self.client.clone());
-        let bindings = self.ask(ASKING, bindings.list(&ListParams::default().match_any())).await?;
+        let bindings = self.ask(ACTION, bindings.list(&ListParams::default().match_any())).await?;
         let of_admins = bindings.into_iter().filter(|binding| binding.role_ref.name == "cluster-admin");
-        let name = |Subject { kind, namespace, name, .. }| match namespace.filter(|_| kind == "ServiceAccount") {
-            Some(namespace) => format!("service account {namespace}/{name}"),
-            None => format!("{} {name}", kind.to_lowercase()),
+        let name = |Subject { kind, namespace, name, .. }| match namespace {
+            Some(namespace) if kind == "ServiceAccount" => format!("service account {namespace}/{name}"),
+            _ => format!("{} {name}", kind.to_lowercase()),
         };
         Ok(of_admins.flat_map(|binding| binding.subjects).flatten().map(name).collect())
     }
@@ -85,7 +85,7 @@ impl Api {
     /// The ports that kube-proxy may hold on a node for Services: node ports, and those for the health checks of load balancers.
     pub async fn ports_of_services(&self) -> Result<BTreeSet<u16>, ClusterError> {
         let services = kube::Api::<Service>::all(self.client.clone());
-        let services = self.ask(ASKING, services.list(&ListParams::default().match_any())).await?;
+        let services = self.ask(ACTION, services.list(&ListParams::default().match_any())).await?;
         let ports = services.into_iter().filter_map(|service| service.spec).flat_map(|spec| {
             spec.ports.into_iter().flatten().filter_map(|port| port.node_port).chain(spec.health_check_node_port)
         });
@@ -95,7 +95,7 @@ impl Api {
     /// The Services in `kube-system` that K3s has made from its manifests and its own charts.
     pub async fn add_on_services(&self) -> Result<Services, ClusterError> {
         let services = kube::Api::<Service>::namespaced(self.client.clone(), "kube-system");
-        let services = self.ask(ASKING, services.list(&ListParams::default().match_any())).await?;
+        let services = self.ask(ACTION, services.list(&ListParams::default().match_any())).await?;
         let charts = self.helm_charts().await?;
         let is_of_k3s = |service: &Service| {
             let annotation = |name: &str| service.annotations().get(name).map_or("", String::as_str);
@@ -110,7 +110,7 @@ impl Api {
     /// The networks from which the pods of a node get their addresses.
     pub async fn pod_networks(&self, node: &str) -> Result<Vec<String>, ClusterError> {
         let nodes = kube::Api::<Node>::all(self.client.clone());
-        let spec = self.ask_for(ASKING, nodes.get(node)).await?.and_then(|node| node.spec).unwrap_or_default();
+        let spec = self.ask_for(ACTION, nodes.get(node)).await?.and_then(|node| node.spec).unwrap_or_default();
         Ok(spec.pod_cidrs.into_iter().flatten().chain(spec.pod_cidr).collect())
     }
 
@@ -118,8 +118,8 @@ impl Api {
     pub async fn kubelet_configuration(&self, node: &str) -> Option<Value> {
         let path = format!("/api/v1/nodes/{node}/proxy/configz");
         let (status, text) =
-            tokio::time::timeout(KUBELET_TIME, self.get(ASKING, &path, MAX_ANSWER)).await.ok()?.ok()?;
-        serde_json::from_str(&text).ok().filter(|_| status.is_success())
+            tokio::time::timeout(KUBELET_TIME, self.get(ACTION, &path, MAX_ANSWER)).await.ok()?.ok()?;
+        if status.is_success() { serde_json::from_str(&text).ok() } else { None }
     }
 }
 

@@ -132,7 +132,7 @@ impl Connection {
     }
 
     /// Requests a path. `None` if the answer is incomplete or too large.
-    async fn get(&mut self, path: &str, longest: usize) -> Option<(StatusCode, Bytes)> {
+    async fn get(&mut self, path: &str, max_bytes: usize) -> Option<(StatusCode, Bytes)> {
         let request = Request::get(path)
             .header(header::HOST, self.host.clone())
             .header(header::USER_AGENT, "belay-probe")
@@ -141,7 +141,7 @@ impl Connection {
             .ok()?;
         let response = self.sender.send_request(request).await.ok()?;
         let status = response.status();
-        let body = Limited::new(response.into_body(), longest).collect().await.ok()?;
+        let body = Limited::new(response.into_body(), max_bytes).collect().await.ok()?;
         Some((status, body.to_bytes()))
     }
 }

@@ -1,6 +1,7 @@
 //! The Ingress routes that a cluster publishes, and where Belay can request them.
 //!
-//! `places` finds the hosts and paths of Ingresses, IngressRoutes and HTTPRoutes. `endpoints` finds the HTTP ports of Services.
+//! A [`Place`] is the host and path of an Ingress, IngressRoute or HTTPRoute. An [`IngressEndpoint`] is an HTTP port of a Service,
+//! to which Belay sends the requests for those hosts and paths.
 
 mod endpoints;
 mod places;
@@ -69,54 +70,54 @@ impl Published {
         }
     }
 
-    /// The objects that serve this URL now, at the Service that served it `then`.
+    /// The objects that serve this URL now, at the Service that served it according to `earlier`.
     #[must_use]
-    pub fn objects_now(&self, url: &str, address: &str, then: &RouteObjects) -> RouteObjects {
+    pub fn objects_now(&self, url: &str, address: &str, earlier: &RouteObjects) -> RouteObjects {
         let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
         let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         let (ip, port) = address.rsplit_once(':').unwrap_or_default();
         let host = authority.strip_suffix(&format!(":{port}")).unwrap_or(authority);
         let place = Place { host: if host == ip { String::new() } else { host.to_owned() }, path: path.to_owned() };
         let endpoint =
-            self.endpoints.iter().find(|it| then.publishers.contains(&it.service) && it.port.to_string() == port);
+            self.endpoints.iter().find(|it| earlier.publishers.contains(&it.service) && it.port.to_string() == port);
         endpoint.map(|endpoint| self.objects_at(endpoint, &place)).unwrap_or_default()
     }
 
-    /// Describes what Belay cannot monitor from a client's perspective, with a sentence for each cause. `of_nodes` are the
-    /// addresses of all nodes.
+    /// Describes what Belay cannot monitor from a client's perspective, with a sentence for each cause.
     #[must_use]
-    pub fn unwatched(&self, of_nodes: &BTreeSet<String>) -> Vec<String> {
-        let listed = |places: &[Place]| first_of(places.iter().map(Place::to_string).collect());
-        let mut says = Vec::new();
+    pub fn unwatched(&self, node_addresses: &BTreeSet<String>) -> Vec<String> {
+        let listed = |places: &[Place]| abbreviated_list(places.iter().map(Place::to_string).collect());
+        let mut sentences = Vec::new();
         let controllers = || self.endpoints.iter().filter(|endpoint| endpoint.is_controller);
         if controllers().next().is_none() && !self.places.is_empty() {
-            says.push(format!("{}: no ingress controller Service has an HTTP or HTTPS port", listed(&self.places)));
+            sentences
+                .push(format!("{}: no ingress controller Service has an HTTP or HTTPS port", listed(&self.places)));
         } else if let Some(rest @ [_, ..]) = self.places.get(MAX_PLACES..) {
-            says.push(format!("{}: Belay probes only the first {MAX_PLACES} hosts and paths", listed(rest)));
+            sentences.push(format!("{}: Belay probes only the first {MAX_PLACES} hosts and paths", listed(rest)));
         }
         if !self.patterns.is_empty() {
-            says.push(format!("{}: the host is a pattern", first_of(self.patterns.clone())));
+            sentences.push(format!("{}: the host is a pattern", abbreviated_list(self.patterns.clone())));
         }
         if controllers().any(|endpoint| matches!(endpoint.exposure, Exposure::Inside(_))) && !self.places.is_empty() {
-            let way =
+            let gap =
                 "the tunnel or host port in front of them; Belay probes the ingress controller from inside the cluster";
-            says.push(format!("{}: {way}", listed(&self.places)));
+            sentences.push(format!("{}: {gap}", listed(&self.places)));
         }
-        let of_balancers = self.endpoints.iter().flat_map(|endpoint| match &endpoint.exposure {
+        let balancer_addresses = self.endpoints.iter().flat_map(|endpoint| match &endpoint.exposure {
             Exposure::Addresses(addresses) => addresses.as_slice(),
             _ => &[],
         });
         let floating: BTreeSet<String> =
-            of_balancers.map(ToString::to_string).filter(|it| !of_nodes.contains(it)).collect();
+            balancer_addresses.map(ToString::to_string).filter(|it| !node_addresses.contains(it)).collect();
         if !floating.is_empty() {
-            let addresses = first_of(floating.into_iter().collect());
-            says.push(format!("whether {addresses} is announced in your network: Belay probes from the node"));
+            let addresses = abbreviated_list(floating.into_iter().collect());
+            sentences.push(format!("whether {addresses} is announced in your network: Belay probes from the node"));
         }
-        says
+        sentences
     }
 }
 
-fn first_of(mut names: Vec<String>) -> String {
+fn abbreviated_list(mut names: Vec<String>) -> String {
     const MAX_NAMES: usize = 10;
     let more = names.len().saturating_sub(MAX_NAMES);
     names.truncate(MAX_NAMES);
@@ -154,11 +155,11 @@ impl Api {
     }
 
     /// All objects of a kind, from the API server's cache; none if the cluster does not know the kind.
-    pub(crate) async fn all_from_cache<K>(&self, asking: &str, objects: &kube::Api<K>) -> Result<Vec<K>, ClusterError>
+    pub(crate) async fn all_from_cache<K>(&self, action: &str, objects: &kube::Api<K>) -> Result<Vec<K>, ClusterError>
     where
         K: Clone + serde::de::DeserializeOwned + std::fmt::Debug,
     {
-        let listed = self.ask_for(asking, objects.list(&ListParams::default().match_any())).await?;
+        let listed = self.ask_for(action, objects.list(&ListParams::default().match_any())).await?;
         Ok(listed.map(|list| list.items).unwrap_or_default())
     }
 }

@@ -63,7 +63,7 @@ impl Read {
     }
 
     /// What the read attempts, for errors.
-    pub(crate) const fn asking(self) -> &'static str {
+    pub(crate) const fn action(self) -> &'static str {
         match self {
             Self::Version => "requesting /version",
             Self::Readyz => "requesting /readyz",

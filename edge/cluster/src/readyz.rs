@@ -10,15 +10,15 @@ impl Api {
     /// not ready, and the list says why. Without a list it is an error; K3s itself answers like that with 503 until its
     /// API server runs.
     pub async fn readyz(&self) -> Result<Readiness, ClusterError> {
-        let (status, text) = self.get(READ.asking(), "/readyz?verbose", MAX_ANSWER).await?;
+        let (status, text) = self.get(READ.action(), "/readyz?verbose", MAX_ANSWER).await?;
         match parse(status.is_success(), &text) {
             Some(readiness) => Ok(readiness),
             None if status.is_success() => Err(ClusterError::Unreadable {
-                asking: READ.asking().to_owned(),
+                asking: READ.action().to_owned(),
                 why: "it contains no list of checks".to_owned(),
             }),
             None => {
-                Err(ClusterError::of_status(READ.asking(), status.as_u16(), &text).with_missing_right(&READ.right("")))
+                Err(ClusterError::of_status(READ.action(), status.as_u16(), &text).with_missing_right(&READ.right("")))
             }
         }
     }

@@ -13,7 +13,7 @@ use crate::gather::{MAX_METRICS, Missing};
 use crate::{Api, ClusterError, node};
 
 /// The metrics of a server have several megabytes.
-const AT_ONCE: usize = 6;
+const MAX_CONCURRENT_NODES: usize = 6;
 const SOURCE: &str = "the kubelet's /configz";
 /// Feature gates that K3s sets itself in some versions or modes. It stops setting them when a version removes them.
 const GATES_OF_K3S: [&str; 3] = ["CloudDualStackNodeIPs", "DevicePlugins", "KubeletInUserNamespace"];
@@ -22,63 +22,69 @@ const FAILS_CGROUP_V1_SINCE: u32 = 35;
 
 impl Api {
     pub(crate) async fn reported_nodes(&self, nodes: &[Node], missing: &mut Missing) -> Vec<ReportedNode> {
-        let (turns, mut asking) = (Arc::new(Semaphore::new(AT_ONCE)), JoinSet::new());
+        let (permits, mut requests) = (Arc::new(Semaphore::new(MAX_CONCURRENT_NODES)), JoinSet::new());
         let failures = Arc::new(AtomicUsize::new(0));
         for node in nodes {
             let failures = Arc::clone(&failures);
-            let (api, turns, kube) = (self.clone(), Arc::clone(&turns), node::node_facts(node));
+            let (api, permits, kube) = (self.clone(), Arc::clone(&permits), node::node_facts(node));
             let info = node.status.as_ref().and_then(|status| status.node_info.as_ref());
-            let known = |text: Option<&String>| text.filter(|text| !text.is_empty()).cloned();
+            let non_empty = |text: Option<&String>| text.filter(|text| !text.is_empty()).cloned();
             let mut reported = ReportedNode {
                 name: kube.name,
-                arch: known(info.map(|it| &it.architecture)),
-                kernel: known(info.map(|it| &it.kernel_version)),
-                os: known(info.map(|it| &it.os_image)),
+                arch: non_empty(info.map(|it| &it.architecture)),
+                kernel: non_empty(info.map(|it| &it.kernel_version)),
+                os: non_empty(info.map(|it| &it.os_image)),
                 cgroup: None,
                 kubelet_settings: None,
             };
-            asking.spawn(async move {
+            requests.spawn(async move {
+                let Ok(permit) = permits.acquire().await else { return (reported, Ok(())) };
                 // A node that is not ready has a finding of its own.
-                let Some(turn) = turns.acquire().await.ok().filter(|_| kube.ready) else { return (reported, Ok(())) };
+                if !kube.ready {
+                    return (reported, Ok(()));
+                }
                 let answer = api.ask_kubelet(&mut reported, &kube.kubelet).await;
                 // Each failure uses up a permit, so that kubelet timeouts cannot add up to minutes.
                 if answer.is_err() {
-                    turn.forget();
-                    if failures.fetch_add(1, Ordering::Relaxed) + 1 == AT_ONCE {
-                        turns.close();
+                    permit.forget();
+                    if failures.fetch_add(1, Ordering::Relaxed) + 1 == MAX_CONCURRENT_NODES {
+                        permits.close();
                     }
                 }
                 (reported, answer)
             });
         }
-        let mut answers = asking.join_all().await;
+        let mut answers = requests.join_all().await;
         answers.sort_by(|a, b| a.0.name.cmp(&b.0.name));
-        let with_reason = |(node, answer): (ReportedNode, Result<(), ClusterError>)| {
-            missing.or_none(ApiView::KUBELETS, answer);
-            node
-        };
-        answers.into_iter().map(with_reason).collect()
+        let mut reported_nodes = Vec::new();
+        for (node, answer) in answers {
+            if let Err(error) = answer {
+                missing.add(ApiView::KUBELETS, &error);
+            }
+            reported_nodes.push(node);
+        }
+        reported_nodes
     }
 
     async fn ask_kubelet(&self, node: &mut ReportedNode, version: &str) -> Result<(), ClusterError> {
-        let asking = format!("querying the kubelet of {}", node.name);
-        let configuration = self.kubelet_text(&asking, &node.name, "configz").await?;
+        let action = format!("querying the kubelet of {}", node.name);
+        let configuration = self.kubelet_text(&action, &node.name, "configz").await?;
         let configuration = serde_json::from_str::<Value>(&configuration).ok();
         let configuration = configuration.as_ref().and_then(|it| it.get("kubeletconfig"));
         let unreadable =
-            || ClusterError::Unreadable { asking: asking.clone(), why: "it has no configuration".to_owned() };
+            || ClusterError::Unreadable { asking: action.clone(), why: "it has no configuration".to_owned() };
         node.kubelet_settings = Some(settings(configuration.ok_or_else(unreadable)?, version));
-        node.cgroup = cgroup(&self.kubelet_text(&asking, &node.name, "metrics").await?);
+        node.cgroup = cgroup(&self.kubelet_text(&action, &node.name, "metrics").await?);
         Ok(())
     }
 
-    async fn kubelet_text(&self, asking: &str, node: &str, page: &str) -> Result<String, ClusterError> {
+    async fn kubelet_text(&self, action: &str, node: &str, page: &str) -> Result<String, ClusterError> {
         let path = format!("/api/v1/nodes/{node}/proxy/{page}");
-        let (status, text) = self.get(asking, &path, MAX_METRICS).await?;
+        let (status, text) = self.get(action, &path, MAX_METRICS).await?;
         if status.is_success() {
             return Ok(text);
         }
-        Err(ClusterError::of_status(asking, status.as_u16(), &text)
+        Err(ClusterError::of_status(action, status.as_u16(), &text)
             .with_missing_right(&"get nodes --subresource=proxy"))
     }
 }
@@ -88,8 +94,10 @@ fn settings(configuration: &Value, version: &str) -> Vec<ComponentSetting> {
     let gates = configuration.get("featureGates").and_then(Value::as_object).into_iter().flatten();
     let gates = gates.filter(|(name, _)| !GATES_OF_K3S.contains(&name.as_str()));
     let is_chosen = version.parse::<K3sVersion>().is_ok_and(|version| version.minor >= FAILS_CGROUP_V1_SINCE);
-    let cgroup =
-        configuration.get("failCgroupV1").filter(|_| is_chosen).map(|value| ("failCgroupV1".to_owned(), value));
+    let cgroup = match configuration.get("failCgroupV1") {
+        Some(value) if is_chosen => Some(("failCgroupV1".to_owned(), value)),
+        _ => None,
+    };
     let setting = |(name, value): (String, &Value)| {
         let (component, value) = ("kubelet".to_owned(), value.as_bool()?.to_string());
         Some(ComponentSetting { component, name, value, source: SOURCE.to_owned(), line: 0 })

@@ -1,7 +1,8 @@
-//! Replaces one pod of a Deployment without changing the Deployment (ADR 0049).
+//! Replaces one pod of a Deployment without changing the Deployment, to test whether its application can start (ADR 0049).
 //!
-//! Every pod that Belay creates or changes here has one label, which says what is left to do. So [`Api::end_restarts`] can clean up
-//! after a kill at any point.
+//! Belay takes the old pod out of its ReplicaSet, which creates a new one. The old pod is then deleted or, if the new one fails,
+//! returned. Every pod that Belay creates or changes for such a test, including the copies of `pod_copy`, has one label that says what
+//! is left to do. So [`Api::end_restarts`] can clean up after a kill at any point.
 
 use belay_facts::{error_summary, shorten};
 use belay_vitals::{NewPod, Stuck};
@@ -13,11 +14,11 @@ use kube::ResourceExt as _;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
-use crate::lingering_pod::{DELETION_COST, HASH};
+use crate::lingering_pod::{DELETION_COST, TEMPLATE_HASH_LABEL};
 use crate::old_pod::{OldPod, set_of};
 use crate::operators::selector_of;
 use crate::pod_activity::{containers, stuck};
-use crate::spare_dns::DRAIN;
+use crate::spare_dns::ENDPOINT_REMOVAL_DELAY;
 use crate::{Api, ClusterError};
 
 /// Its value is [`COPY`], [`ENDING`], or the template hash with which an old pod returns to its ReplicaSet.
@@ -29,7 +30,7 @@ const ENDING: &str = "ending";
 pub(crate) const UNTIL: &str = "upgrade.belay/restart-until";
 const LONGEST_RESTART: SignedDuration = SignedDuration::from_mins(30);
 /// The labels that network policies most often select by.
-const NAMES: [&str; 3] = ["app", "app.kubernetes.io/name", "k8s-app"];
+const APP_NAME_LABELS: [&str; 3] = ["app", "app.kubernetes.io/name", "k8s-app"];
 
 /// Which restarts to end.
 #[derive(Clone, Copy, Debug)]
@@ -50,13 +51,13 @@ pub struct ApiEndpoint {
 impl Api {
     /// Takes the pod out of its ReplicaSet, which then creates another. Services do not select by that label, so it keeps serving.
     pub async fn release_pod(&self, old: &OldPod, now: Timestamp) -> Result<(), ClusterError> {
-        let labels = json!({ HASH: null, RESTART: old.pod.labels().get(HASH) });
+        let labels = json!({ TEMPLATE_HASH_LABEL: null, RESTART: old.pod.labels().get(TEMPLATE_HASH_LABEL) });
         self.patch_metadata(&old.pod, json!({ "labels": labels, "annotations": { UNTIL: until(now) }, "ownerReferences": owners(&old.pod, false) })).await
     }
 
     /// The pod that the ReplicaSet has created since.
     pub async fn replacement_of(&self, old: &OldPod) -> Result<Option<NewPod>, ClusterError> {
-        let hash = old.pod.labels().get(HASH).cloned().unwrap_or_default();
+        let hash = old.pod.labels().get(TEMPLATE_HASH_LABEL).cloned().unwrap_or_default();
         let pods = self.pods_of_set(&old.namespace(), &old.set.name_any(), &hash).await?;
         Ok(pods.iter().find(|pod| !old.siblings.contains(&pod.name_any())).map(new_pod))
     }
@@ -71,12 +72,13 @@ impl Api {
         let services = self.services_in(&old.namespace()).await?;
         let selectors = services.iter().filter_map(|it| selector_of(it, &old.pod));
         // Removing one label for each Service is enough. The pod needs the others for its network policies.
-        let selecting: Vec<&String> =
-            selectors.filter_map(|it| it.keys().min_by_key(|key| NAMES.contains(&key.as_str()))).collect();
-        let labels = selecting.iter().map(|label| (label.as_str(), Value::Null)).chain([(RESTART, json!(ENDING))]);
+        let labels_to_remove: Vec<&String> =
+            selectors.filter_map(|it| it.keys().min_by_key(|key| APP_NAME_LABELS.contains(&key.as_str()))).collect();
+        let labels =
+            labels_to_remove.iter().map(|label| (label.as_str(), Value::Null)).chain([(RESTART, json!(ENDING))]);
         self.patch_metadata(&old.pod, json!({ "labels": labels.collect::<Value>() })).await?;
-        if !selecting.is_empty() {
-            tokio::time::sleep(DRAIN).await;
+        if !labels_to_remove.is_empty() {
+            tokio::time::sleep(ENDPOINT_REMOVAL_DELAY).await;
         }
         self.delete_pod(&old.pod).await
     }
@@ -90,14 +92,14 @@ impl Api {
         };
         let mut pods =
             self.ask("listing the pods of restarts", pods.list(&ListParams::default().labels(RESTART))).await?.items;
-        let is_meant = |pod: &Pod| match which {
+        let is_selected = |pod: &Pod| match which {
             Ending::All => true,
             Ending::Only(old) => pod.owner_references().iter().any(|it| it.name == old.set.name_any()),
             Ending::Overdue(now) => {
                 pod.annotations().get(UNTIL).and_then(|it| it.parse().ok()).is_none_or(|until: Timestamp| until < now)
             }
         };
-        pods.retain(|pod| is_meant(pod) && pod.metadata.deletion_timestamp.is_none());
+        pods.retain(|pod| is_selected(pod) && pod.metadata.deletion_timestamp.is_none());
         let mut done = Vec::new();
         for pod in &pods {
             match pod.labels().get(RESTART).map(String::as_str) {
@@ -155,7 +157,7 @@ impl Api {
         if let Some(crashing) = newest.filter(|it| new_pod(it).crashes > 0) {
             self.patch_metadata(crashing, json!({ "annotations": { DELETION_COST: "-1" } })).await?;
         }
-        let labels = json!({ HASH: hash, RESTART: null });
+        let labels = json!({ TEMPLATE_HASH_LABEL: hash, RESTART: null });
         self.patch_metadata(
             pod,
             json!({ "labels": labels, "annotations": { UNTIL: null }, "ownerReferences": owners(pod, true) }),
@@ -165,9 +167,11 @@ impl Api {
 
     /// The oldest first.
     async fn pods_of_set(&self, namespace: &str, set: &str, hash: &str) -> Result<Vec<Pod>, ClusterError> {
-        let (asking, of_set) =
-            (format!("listing the pods of {set}"), ListParams::default().labels(&format!("{HASH}={hash}")));
-        let mut pods = self.ask(&asking, self.pods_in(namespace).list(&of_set.match_any())).await?.items;
+        let (action, of_set) = (
+            format!("listing the pods of {set}"),
+            ListParams::default().labels(&format!("{TEMPLATE_HASH_LABEL}={hash}")),
+        );
+        let mut pods = self.ask(&action, self.pods_in(namespace).list(&of_set.match_any())).await?.items;
         pods.retain(|pod| set_of(pod) == Some(set) && pod.metadata.deletion_timestamp.is_none());
         pods.sort_by_key(Pod::creation_timestamp);
         Ok(pods)
@@ -181,17 +185,18 @@ impl Api {
     async fn patch_metadata(&self, pod: &Pod, metadata: Value) -> Result<(), ClusterError> {
         let (pods, patch) =
             (self.pods_in(&pod.namespace().unwrap_or_default()), Patch::Merge(json!({ "metadata": metadata })));
-        let asking = format!("labelling the Pod {}", full_name(pod));
-        self.ask_for(&asking, pods.patch(&pod.name_any(), &PatchParams::default(), &patch)).await.map(drop)
+        let action = format!("labelling the Pod {}", full_name(pod));
+        self.ask_for(&action, pods.patch(&pod.name_any(), &PatchParams::default(), &patch)).await.map(drop)
     }
 
     async fn delete_pod(&self, pod: &Pod) -> Result<(), ClusterError> {
-        let (asking, pods) =
+        let (action, pods) =
             (format!("deleting the Pod {}", full_name(pod)), self.pods_in(&pod.namespace().unwrap_or_default()));
-        self.ask_for(&asking, pods.delete(&pod.name_any(), &DeleteParams::default())).await.map(drop)
+        self.ask_for(&action, pods.delete(&pod.name_any(), &DeleteParams::default())).await.map(drop)
     }
 }
 
+/// The value of the annotation [`UNTIL`] for a restart that starts now.
 pub(crate) fn until(now: Timestamp) -> String {
     now.checked_add(LONGEST_RESTART).unwrap_or(now).to_string()
 }
@@ -200,7 +205,8 @@ pub(crate) fn full_name(pod: &Pod) -> String {
     format!("{}/{}", pod.namespace().unwrap_or_default(), pod.name_any())
 }
 
-/// The ReplicaSet stays an owner. Argo CD would prune a pod that has its labels and no owner.
+/// The pod's owner references, with the ReplicaSet as its controller or not. It always stays an owner, because Argo CD would
+/// prune a pod that has its labels and no owner.
 pub(crate) fn owners(pod: &Pod, set_controls: bool) -> Vec<OwnerReference> {
     let mut owners = pod.owner_references().to_vec();
     owners.iter_mut().filter(|it| it.kind == "ReplicaSet").for_each(|set| set.controller = Some(set_controls));
@@ -214,23 +220,26 @@ pub(crate) fn has_run(container: &ContainerStatus) -> bool {
 
 fn new_pod(pod: &Pod) -> NewPod {
     let (status, stuck) = (pod.status.clone().unwrap_or_default(), stuck(pod));
-    let ready = if pod.labels().get(RESTART).is_some_and(|it| it == COPY) { "ContainersReady" } else { "Ready" };
+    // A copy has a readiness gate that never passes, so only its containers can become ready.
+    let ready_condition =
+        if pod.labels().get(RESTART).is_some_and(|it| it == COPY) { "ContainersReady" } else { "Ready" };
     // Take the maximum, not the sum, because sidecars that hold leases all exit at the same time.
     let restarts = containers(pod).filter_map(|it| u32::try_from(it.restart_count).ok()).max().unwrap_or(0);
     let states = containers(pod).flat_map(|it| [&it.state, &it.last_state]).flatten();
-    let is_killed = states.filter_map(|it| it.terminated.as_ref()?.reason.as_ref()).any(|reason| reason == "OOMKilled");
+    let is_oom_killed =
+        states.filter_map(|it| it.terminated.as_ref()?.reason.as_ref()).any(|reason| reason == "OOMKilled");
     let mut waiting = containers(pod).filter_map(|it| it.state.as_ref()?.waiting.as_ref()?.reason.as_deref());
     // A pod of a Deployment fails only if its node refuses or evicts it.
-    let refused = (status.phase.as_deref() == Some("Failed")).then(|| {
+    let refusal = (status.phase.as_deref() == Some("Failed")).then(|| {
         format!("was refused by its node: {}", status.message.clone().or(status.reason.clone()).unwrap_or_default())
     });
     NewPod {
         name: full_name(pod),
         has_run: containers(pod).any(has_run),
-        is_ready: status.conditions.iter().flatten().any(|it| it.type_ == ready && it.status == "True"),
+        is_ready: status.conditions.iter().flatten().any(|it| it.type_ == ready_condition && it.status == "True"),
         crashes: restarts + u32::from(matches!(stuck, Some(Stuck::Crashes { .. }))),
         stuck,
         runtime_fails: waiting.any(|reason| matches!(reason, "CreateContainerError" | "RunContainerError")),
-        lacks_room: refused.or(is_killed.then(|| "ran out of memory".to_owned())),
+        lacks_room: refusal.or(is_oom_killed.then(|| "ran out of memory".to_owned())),
     }
 }

@@ -12,12 +12,12 @@ impl Api {
     /// The datastore's revision as clients see it. For a client it must never decrease, because watches would then miss
     /// changes.
     pub async fn revision(&self) -> Result<u64, ClusterError> {
-        let asking = "reading the datastore's revision";
+        let action = "reading the datastore's revision";
         let namespaces = kube::Api::<Namespace>::all(self.client.clone());
-        let list = self.ask(asking, namespaces.list(&ListParams::default().limit(1))).await?;
+        let list = self.ask(action, namespaces.list(&ListParams::default().limit(1))).await?;
         let version = list.metadata.resource_version.unwrap_or_default();
         version.parse().map_err(|_| ClusterError::Unreadable {
-            asking: asking.to_owned(),
+            asking: action.to_owned(),
             why: format!("`{version}` is not a revision"),
         })
     }

@@ -26,8 +26,8 @@ impl Api {
 }
 
 /// The numbers in the status of a workload.
-struct Pods {
-    observed: Option<i64>,
+struct PodCounts {
+    observed_generation: Option<i64>,
     wanted: i32,
     all: i32,
     updated: Option<i32>,
@@ -36,8 +36,8 @@ struct Pods {
 
 fn of_deployment(it: &Deployment) -> Option<Rollout> {
     let (spec, status) = (it.spec.as_ref().filter(|spec| spec.paused != Some(true))?, it.status.as_ref()?);
-    let pods = Pods {
-        observed: status.observed_generation,
+    let pods = PodCounts {
+        observed_generation: status.observed_generation,
         wanted: spec.replicas.unwrap_or(1),
         all: status.replicas.unwrap_or(0),
         updated: status.updated_replicas,
@@ -52,32 +52,32 @@ fn of_stateful_set(it: &StatefulSet) -> Option<Rollout> {
         let partition = strategy.rolling_update.as_ref().and_then(|rolling| rolling.partition);
         strategy.type_.as_deref() == Some("OnDelete") || partition.is_some_and(|partition| partition > 0)
     });
-    let pods = Pods {
-        observed: status.observed_generation,
+    let pods = PodCounts {
+        observed_generation: status.observed_generation,
         wanted: spec.replicas.unwrap_or(1),
         all: status.replicas,
         updated: status.updated_replicas,
         ready: status.ready_replicas,
     };
-    unfinished("StatefulSet", it, &pods).filter(|_| !waits_for_person)
+    if waits_for_person { None } else { unfinished("StatefulSet", it, &pods) }
 }
 
 fn of_daemon_set(it: &DaemonSet) -> Option<Rollout> {
     let (spec, status) = (it.spec.as_ref()?, it.status.as_ref()?);
     let waits_for_person = spec.update_strategy.as_ref().is_some_and(|it| it.type_.as_deref() == Some("OnDelete"));
-    let pods = Pods {
-        observed: status.observed_generation,
+    let pods = PodCounts {
+        observed_generation: status.observed_generation,
         wanted: status.desired_number_scheduled,
         all: status.current_number_scheduled,
         updated: status.updated_number_scheduled,
         ready: Some(status.number_ready),
     };
-    unfinished("DaemonSet", it, &pods).filter(|_| !waits_for_person)
+    if waits_for_person { None } else { unfinished("DaemonSet", it, &pods) }
 }
 
-fn unfinished(kind: &str, object: &impl ResourceExt, pods: &Pods) -> Option<Rollout> {
-    let is_observed = pods.observed >= object.meta().generation;
-    let updated = pods.updated.filter(|_| is_observed).unwrap_or(0);
+fn unfinished(kind: &str, object: &impl ResourceExt, pods: &PodCounts) -> Option<Rollout> {
+    let is_observed = pods.observed_generation >= object.meta().generation;
+    let updated = if is_observed { pods.updated.unwrap_or(0) } else { 0 };
     let old = pods.all - updated;
     // The status does not say which pods are ready. Assume that the old ones are, as they were before.
     let done = (pods.ready.unwrap_or(0) - old).clamp(0, updated.max(0));

@@ -1,4 +1,5 @@
-//! Decides whether a new pod of a Deployment can safely run beside an old one.
+//! Decides whether a new pod of a Deployment can safely run beside an old one. Belay starts such a pod to test whether an operator
+//! can start (ADR 0049).
 
 use std::path::Path;
 

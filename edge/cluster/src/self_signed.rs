@@ -13,7 +13,7 @@ use tower::BoxError;
 #[derive(Debug)]
 pub(crate) struct Verifier {
     roots: Vec<CertificateDer<'static>>,
-    usual: Arc<WebPkiServerVerifier>,
+    standard: Arc<WebPkiServerVerifier>,
 }
 
 impl Verifier {
@@ -21,23 +21,26 @@ impl Verifier {
         let roots: Vec<CertificateDer<'static>> = roots.iter().cloned().map(CertificateDer::from).collect();
         let mut store = RootCertStore::empty();
         store.add_parsable_certificates(roots.clone());
-        Ok(Self { roots, usual: WebPkiServerVerifier::builder(Arc::new(store)).build()? })
+        Ok(Self { roots, standard: WebPkiServerVerifier::builder(Arc::new(store)).build()? })
     }
 }
 
 impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
-        own: &CertificateDer<'_>,
+        certificate: &CertificateDer<'_>,
         chain: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        match self.usual.verify_server_cert(own, chain, name, ocsp, now) {
+        match self.standard.verify_server_cert(certificate, chain, name, ocsp, now) {
             // rustls has no variant for "a CA as a server". It has verified the dates before that, but not the name.
-            Err(Error::InvalidCertificate(CertificateError::Other(_))) if self.roots.iter().any(|root| root == own) => {
-                verify_server_name(&ParsedCertificate::try_from(own)?, name).map(|()| ServerCertVerified::assertion())
+            Err(Error::InvalidCertificate(CertificateError::Other(_)))
+                if self.roots.iter().any(|root| root == certificate) =>
+            {
+                verify_server_name(&ParsedCertificate::try_from(certificate)?, name)
+                    .map(|()| ServerCertVerified::assertion())
             }
             result => result,
         }
@@ -46,23 +49,23 @@ impl ServerCertVerifier for Verifier {
     fn verify_tls12_signature(
         &self,
         message: &[u8],
-        own: &CertificateDer<'_>,
+        certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.usual.verify_tls12_signature(message, own, signature)
+        self.standard.verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
         &self,
         message: &[u8],
-        own: &CertificateDer<'_>,
+        certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.usual.verify_tls13_signature(message, own, signature)
+        self.standard.verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.usual.supported_verify_schemes()
+        self.standard.supported_verify_schemes()
     }
 }
 

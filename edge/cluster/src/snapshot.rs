@@ -129,10 +129,14 @@ impl Api {
 
         let unread: BTreeSet<String> =
             lists.iter().filter(|(_, list)| list.is_none()).map(|(it, _)| it.kind.clone()).collect();
+        // The kinds that were read, each with the UIDs of its CRDs. A built-in kind has none.
         let mut kinds: BTreeMap<String, String> = BTreeMap::new();
         let mut objects = Vec::new();
         for (resource, list) in lists.into_iter().filter(|(it, _)| !unread.contains(&it.kind)) {
-            kinds.entry(resource.kind.clone()).or_default().extend(definitions.get(&resource.definition()).cloned());
+            let definition_uids = kinds.entry(resource.kind.clone()).or_default();
+            if let Some(uid) = definitions.get(&resource.definition()) {
+                definition_uids.push_str(uid);
+            }
             objects.extend(list.into_iter().flatten().map(|object| (resource.kind.clone(), object)));
         }
         Ok(Snapshot::new(kinds, &objects, &pods, now))

@@ -13,10 +13,10 @@ use serde_json::json;
 use crate::{Api, ClusterError, Read, SpareOwner, SpareState, canary_pod};
 
 /// The label by which the Service `kube-dns` finds its pods.
-pub(crate) const SERVES: &str = "k8s-app";
+pub(crate) const DNS_SELECTOR_LABEL: &str = "k8s-app";
 /// How long the nodes take to stop sending DNS queries to a pod that has left the Service. Kubernetes does not report when they
 /// have, and kube-proxy writes its rules at most once a second.
-pub(crate) const DRAIN: Duration = Duration::from_secs(3);
+pub(crate) const ENDPOINT_REMOVAL_DELAY: Duration = Duration::from_secs(3);
 
 /// The name of the pod for this [`SpareOwner::turn`].
 #[must_use]
@@ -28,13 +28,14 @@ impl Api {
     /// Creates the pod unless it exists, and returns its state.
     pub async fn start_spare_dns(&self, owner: &SpareOwner) -> Result<SpareState, ClusterError> {
         let (pods, name) = (self.pods_of_kube_system(), spare_dns_name(&owner.turn));
-        let asking = format!("starting the Pod kube-system/{name}");
-        if let Some(pod) = self.ask_for(&asking, pods.get(&name)).await? {
+        let action = format!("starting the Pod kube-system/{name}");
+        if let Some(pod) = self.ask_for(&action, pods.get(&name)).await? {
             return Ok(SpareState::of(&pod));
         }
         let deployments = kube::Api::<Deployment>::namespaced(self.client.clone(), "kube-system");
-        let deployment = self.ask(&asking, deployments.get("coredns")).await?;
-        let running = self.pages(Read::Pods, &pods, &ListParams::default().labels(SERVES).match_any()).await?;
+        let deployment = self.ask(&action, deployments.get("coredns")).await?;
+        let running =
+            self.pages(Read::Pods, &pods, &ListParams::default().labels(DNS_SELECTOR_LABEL).match_any()).await?;
         Ok(match manifest(name, deployment, &running) {
             Ok(pod) => SpareState::of(&self.create_spare(pod, owner).await?),
             Err(why) => SpareState::Impossible(why.to_owned()),
@@ -43,15 +44,15 @@ impl Api {
 
     /// Takes the pod out of the Service, and waits until no node sends it DNS queries. Returns whether it was in the Service.
     pub async fn retire_spare_dns(&self, name: &str) -> Result<bool, ClusterError> {
-        let (pods, asking) =
+        let (pods, action) =
             (self.pods_of_kube_system(), format!("removing the Pod kube-system/{name} from the Service"));
-        let pod = self.ask_for(&asking, pods.get(name)).await?;
-        if !pod.is_some_and(|pod| pod.labels().contains_key(SERVES)) {
+        let pod = self.ask_for(&action, pods.get(name)).await?;
+        if !pod.is_some_and(|pod| pod.labels().contains_key(DNS_SELECTOR_LABEL)) {
             return Ok(false);
         }
-        let without = Patch::Merge(json!({ "metadata": { "labels": { SERVES: null } } }));
-        self.ask_for(&asking, pods.patch(name, &PatchParams::default(), &without)).await?;
-        tokio::time::sleep(DRAIN).await;
+        let remove_label = Patch::Merge(json!({ "metadata": { "labels": { DNS_SELECTOR_LABEL: null } } }));
+        self.ask_for(&action, pods.patch(name, &PatchParams::default(), &remove_label)).await?;
+        tokio::time::sleep(ENDPOINT_REMOVAL_DELAY).await;
         Ok(true)
     }
 }
@@ -67,16 +68,24 @@ fn manifest(name: String, deployment: Deployment, pods: &[Pod]) -> Result<Pod, &
     if spec.priority_class_name.take().is_none() {
         return Err("CoreDNS has no priority class, so a second pod could keep its new one from being scheduled");
     }
-    let serves = |pod: &&Pod| labels.contains_key(SERVES) && pod.labels().get(SERVES) == labels.get(SERVES);
-    let ready = pods.iter().filter(serves).find(|pod| !canary_pod::is_of_belay(pod) && canary_pod::progress(pod).ready);
+    let is_behind_service = |pod: &&Pod| {
+        labels.contains_key(DNS_SELECTOR_LABEL)
+            && pod.labels().get(DNS_SELECTOR_LABEL) == labels.get(DNS_SELECTOR_LABEL)
+    };
+    let ready = pods
+        .iter()
+        .filter(is_behind_service)
+        .find(|pod| !canary_pod::is_of_belay(pod) && canary_pod::progress(pod).ready);
     spec.node_name =
         Some(ready.and_then(|pod| pod.spec.as_ref()?.node_name.clone()).ok_or("CoreDNS has no ready pod")?);
-    (spec.priority, spec.topology_spread_constraints, spec.affinity) = (None, None, None);
+    spec.priority = None;
+    spec.topology_spread_constraints = None;
+    spec.affinity = None;
     for container in &mut spec.containers {
         // The node may have no room for a second pod of the full size.
-        let little =
-            [("cpu", "1m"), ("memory", "4Mi")].map(|(what, much)| (what.to_owned(), Quantity(much.to_owned())));
-        container.resources.get_or_insert_default().requests = Some(BTreeMap::from(little));
+        let small_requests =
+            [("cpu", "1m"), ("memory", "4Mi")].map(|(what, amount)| (what.to_owned(), Quantity(amount.to_owned())));
+        container.resources.get_or_insert_default().requests = Some(BTreeMap::from(small_requests));
     }
     let metadata = ObjectMeta { name: Some(name), labels: Some(labels), ..ObjectMeta::default() };
     Ok(Pod { metadata, spec: Some(spec), status: None })

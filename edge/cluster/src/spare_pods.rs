@@ -1,4 +1,4 @@
-//! The code that is shared by all spare pods, which serve while K3s replaces an add-on (ADR 0035).
+//! Creates and removes *spare pods*: temporary pods that serve while K3s replaces an add-on such as CoreDNS (ADR 0035).
 
 use belay_facts::Span;
 use k8s_openapi::api::core::v1::Pod;
@@ -7,7 +7,7 @@ use kube::api::{ListParams, PostParams};
 use tokio::task::JoinSet;
 
 use crate::lingering_pod::is_former;
-use crate::moved_dns::STAND_IN;
+use crate::moved_dns::TEMPORARY_DNS_PREFIX;
 use crate::{Api, ClusterError, ExchangedAddOn, canary_pod};
 
 const COMPONENT: (&str, &str) = ("app.kubernetes.io/component", "spare");
@@ -18,7 +18,8 @@ const TURN: &str = "upgrade.belay/turn";
 #[derive(Clone, Debug)]
 pub struct SpareOwner {
     pub run: String,
-    /// The run ID or, in a cluster with several servers, the result of [`crate::agent_run`].
+    /// Identifies the upgrade of one node within the run, and is part of the pods' names. It is the run ID or, in a cluster with
+    /// several servers, the result of [`crate::agent_run`].
     pub turn: String,
     /// After this time the kubelet terminates the pod, so that none runs forever.
     pub life: Span,
@@ -45,9 +46,9 @@ pub enum SpareState {
 impl SpareState {
     pub(crate) fn of(pod: &Pod) -> Self {
         match canary_pod::progress(pod) {
-            now if now.ready => Self::Ready,
-            now if now.failed => Self::Impossible(now.message),
-            now => Self::Starting(now.message),
+            progress if progress.ready => Self::Ready,
+            progress if progress.failed => Self::Impossible(progress.message),
+            progress => Self::Starting(progress.message),
         }
     }
 }
@@ -57,15 +58,15 @@ impl Api {
     pub(crate) async fn create_spare(&self, mut pod: Pod, owner: &SpareOwner) -> Result<Pod, ClusterError> {
         pod.labels_mut().extend(owner.labels().map(|(key, value)| (key.to_owned(), value.to_owned())));
         pod.spec.get_or_insert_default().active_deadline_seconds = i64::try_from(owner.life.as_seconds()).ok();
-        let asking = format!("creating the Pod kube-system/{}", pod.name_any());
+        let action = format!("creating the Pod kube-system/{}", pod.name_any());
         let pods = self.pods_of_kube_system();
-        let created = self.ask(&asking, pods.create(&PostParams::default(), &pod)).await;
+        let created = self.ask(&action, pods.create(&PostParams::default(), &pod)).await;
         if created.is_ok() {
             return created;
         }
         // A LimitRange may demand more than a spare pod asks for. It fills in its own values if there are none.
         pod.spec.iter_mut().flat_map(|spec| &mut spec.containers).for_each(|container| container.resources = None);
-        self.ask(&asking, pods.create(&PostParams::default(), &pod)).await.or(created)
+        self.ask(&action, pods.create(&PostParams::default(), &pod)).await.or(created)
     }
 
     /// Removes the spare pods that are no longer wanted, and returns their names. `is_wanted` gets each pod's run and `turn`.
@@ -83,16 +84,18 @@ impl Api {
             for add_on in ExchangedAddOn::ALL {
                 self.undo_exchange(add_on).await?;
             }
-            let left = self.ask("listing the spare pods", self.pods_of_kube_system().list(&of_belay)).await?;
-            unwanted = left.into_iter().filter(is_unwanted).collect();
+            let remaining = self.ask("listing the spare pods", self.pods_of_kube_system().list(&of_belay)).await?;
+            unwanted = remaining.into_iter().filter(is_unwanted).collect();
             if unwanted.iter().any(is_former) {
                 self.retire_former(ExchangedAddOn::Traefik).await?;
             }
         }
-        let stands_in = |pod: &Pod| pod.name_any().starts_with(STAND_IN) && canary_pod::progress(pod).ready;
+        let is_temporary_dns =
+            |pod: &Pod| pod.name_any().starts_with(TEMPORARY_DNS_PREFIX) && canary_pod::progress(pod).ready;
         // The temporary pod is the cluster's only DNS server until CoreDNS' own pod is ready again.
-        if unwanted.iter().any(stands_in) && self.dns_nodes().await?.iter().all(|(_, is_of_belay)| *is_of_belay) {
-            unwanted.retain(|pod| !stands_in(pod));
+        if unwanted.iter().any(is_temporary_dns) && self.dns_nodes().await?.iter().all(|(_, is_of_belay)| *is_of_belay)
+        {
+            unwanted.retain(|pod| !is_temporary_dns(pod));
         }
         let mut removals = JoinSet::new();
         for name in unwanted.iter().map(Pod::name_any) {

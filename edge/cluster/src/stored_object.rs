@@ -43,7 +43,7 @@ impl Api {
         if object.api_version == "apiextensions.k8s.io/v1beta1" {
             return Err("it is stored in a version that the API does not accept".to_owned());
         }
-        Ok(without_traces(match serde_json::from_slice(&stored) {
+        Ok(without_cluster_fields(match serde_json::from_slice(&stored) {
             Ok(json) => json,
             Err(_) => self.translate(resource, &object).await?,
         }))
@@ -56,9 +56,11 @@ impl Api {
         if status == StatusCode::NOT_FOUND && !namespace.is_empty() {
             (status, answer) = self.dry_run(resource, object, "default").await?;
         }
-        let manifest = serde_json::from_slice::<Value>(&answer).ok().filter(|_| status.is_success());
+        let manifest = if status.is_success() { serde_json::from_slice::<Value>(&answer).ok() } else { None };
         let mut manifest = manifest.ok_or_else(|| format!("the API rejected it ({status})"))?;
-        manifest.pointer_mut("/metadata/namespace").into_iter().for_each(|it| *it = json!(namespace));
+        if let Some(field) = manifest.pointer_mut("/metadata/namespace") {
+            *field = json!(namespace);
+        }
         Ok(manifest)
     }
 
@@ -69,11 +71,12 @@ impl Api {
         namespace: &str,
     ) -> Result<(StatusCode, Vec<u8>), String> {
         // The name of a role may have any character, and must not end the path before `dryRun`.
-        let escaped = |name: &[u8]| name.iter().fold(String::new(), |all, byte| all + &format!("%{byte:02X}"));
+        let escaped = |name: &[u8]| name.iter().fold(String::new(), |text, byte| text + &format!("%{byte:02X}"));
         let root = if object.api_version.contains('/') { "apis" } else { "api" };
-        let within =
+        let namespace_path =
             if namespace.is_empty() { String::new() } else { format!("/namespaces/{}", escaped(namespace.as_bytes())) };
-        let all = format!("/{root}/{}{within}/{resource}", object.api_version).replace(['?', '#'], "");
+        let collection_path =
+            format!("/{root}/{}{namespace_path}/{resource}", object.api_version).replace(['?', '#'], "");
         let send = async |method, path: String| {
             let request = Request::builder().method(method).uri(path + "?dryRun=All");
             let request = request
@@ -82,14 +85,14 @@ impl Api {
             let body = Body::from(object.protobuf_in(namespace).unwrap_or_default());
             self.send("converting it", request.body(body), MAX_ANSWER).await.map_err(|error| error.to_string())
         };
-        match send(Method::PUT, format!("{all}/{}", escaped(object.meta().name))).await? {
-            (status, _) if !status.is_success() => send(Method::POST, all).await,
+        match send(Method::PUT, format!("{collection_path}/{}", escaped(object.meta().name))).await? {
+            (status, _) if !status.is_success() => send(Method::POST, collection_path).await,
             updated => Ok(updated),
         }
     }
 }
 
-fn without_traces(mut manifest: Value) -> Value {
+fn without_cluster_fields(mut manifest: Value) -> Value {
     let of_kind: Option<(&str, &[&str])> = match manifest.get("kind").and_then(Value::as_str) {
         Some("Service") if manifest.pointer("/spec/clusterIP").is_some_and(|it| it != "None") => {
             Some(("/spec", &["clusterIP", "clusterIPs"]))
@@ -98,8 +101,8 @@ fn without_traces(mut manifest: Value) -> Value {
         Some("PersistentVolume") => Some(("/spec/claimRef", &["uid", "resourceVersion"])),
         _ => None,
     };
-    for (place, names) in SET_BY_CLUSTER.into_iter().chain(of_kind) {
-        if let Some(Value::Object(fields)) = manifest.pointer_mut(place) {
+    for (pointer, names) in SET_BY_CLUSTER.into_iter().chain(of_kind) {
+        if let Some(Value::Object(fields)) = manifest.pointer_mut(pointer) {
             fields.retain(|name, _| !names.contains(&name.as_str()));
         }
     }
@@ -114,11 +117,12 @@ mod tests {
     fn a_volume_waits_for_its_claim_again_and_a_headless_service_stays_so() {
         let volume = json!({ "kind": "PersistentVolume", "metadata": { "name": "v", "uid": "1" }, "spec": { "claimRef": { "name": "c", "uid": "2" } }, "status": {} });
         assert_eq!(
-            without_traces(volume),
+            without_cluster_fields(volume),
             json!({ "kind": "PersistentVolume", "metadata": { "name": "v" }, "spec": { "claimRef": { "name": "c" } } })
         );
-        let service =
-            |address| without_traces(json!({ "kind": "Service", "spec": { "clusterIP": address } }))["spec"].clone();
+        let service = |address| {
+            without_cluster_fields(json!({ "kind": "Service", "spec": { "clusterIP": address } }))["spec"].clone()
+        };
         assert_eq!([service("None"), service("10.43.0.9")], [json!({ "clusterIP": "None" }), json!({})]);
     }
 }

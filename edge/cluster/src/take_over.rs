@@ -26,7 +26,8 @@ impl Api {
     /// # Errors
     /// If the API does not answer.
     pub async fn keep_plans_disabled(&self, server: &str, nodes: &[String]) -> Result<(), ClusterError> {
-        for plan in self.suc_plans().await?.0.into_iter().filter(SucPlan::upgrades_k3s) {
+        let (plans, _) = self.suc_plans().await?;
+        for plan in plans.into_iter().filter(SucPlan::upgrades_k3s) {
             let disabled = self.nodes_with_labels(&format!("{}={DISABLED}", label_of_plan(&plan.name))).await?;
             if disabled.iter().any(|node| node == server) && plan.at_work_on().is_empty() {
                 for node in nodes.iter().filter(|node| !disabled.contains(node)) {

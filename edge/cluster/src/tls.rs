@@ -1,3 +1,5 @@
+//! Parses PEM certificates and keys, and builds TLS settings from them.
+
 use std::sync::Arc;
 
 use belay_facts::Secret;

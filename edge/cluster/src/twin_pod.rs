@@ -1,4 +1,5 @@
-//! Builds the pod that replaces one of CoreDNS or Traefik before an upgrade (ADR 0035).
+//! Builds the *twin* that replaces a CoreDNS or Traefik pod before an upgrade: the same pod, but it keeps serving for a few seconds
+//! after it is terminated (ADR 0035). `lingering_pod` does the replacement.
 
 use belay_facts::ImageName;
 use k8s_openapi::api::apps::v1::ReplicaSet;
@@ -9,24 +10,24 @@ use kube::ResourceExt as _;
 use crate::ExchangedAddOn;
 use crate::lingering_pod::DELETION_COST;
 
-const LINGERS_SECONDS: i64 = 5;
+const PRE_STOP_SECONDS: i64 = 5;
 /// Traefik answers its ping before it has loaded the Ingresses, and responds to their requests with 404 until then.
 const WARM_UP_SECONDS: i32 = 5;
 
 /// The pod that the ReplicaSet would make, with a `preStop` hook, on the node that is sure to have its image.
-pub(crate) fn of(add_on: ExchangedAddOn, present: &Pod, set: ReplicaSet, image: &str) -> Option<Pod> {
+pub(crate) fn of(add_on: ExchangedAddOn, original: &Pod, set: ReplicaSet, image: &str) -> Option<Pod> {
     let name = set.name_any();
     let template = set.spec?.template?;
     let (mut metadata, mut spec) = (template.metadata?, template.spec?);
     let server = server(&mut spec, image)?;
     server.lifecycle.get_or_insert_default().pre_stop.get_or_insert_default().sleep =
-        Some(SleepAction { seconds: LINGERS_SECONDS });
+        Some(SleepAction { seconds: PRE_STOP_SECONDS });
     if let (ExchangedAddOn::Traefik, Some(probe)) = (add_on, &mut server.readiness_probe) {
         probe.initial_delay_seconds = probe.initial_delay_seconds.max(Some(WARM_UP_SECONDS));
     }
-    spec.node_name = present.spec.as_ref()?.node_name.clone();
+    spec.node_name = original.spec.as_ref()?.node_name.clone();
     metadata.generate_name = Some(format!("{name}-"));
-    metadata.owner_references = present.metadata.owner_references.clone();
+    metadata.owner_references = original.metadata.owner_references.clone();
     metadata.annotations.get_or_insert_default().insert(DELETION_COST.to_owned(), "1".to_owned());
     Some(Pod { metadata, spec: Some(spec), status: None })
 }
@@ -36,12 +37,12 @@ pub(crate) fn risk_of_new_traefik(pod: &PodSpec) -> Option<&'static str> {
     let arguments = pod.containers.iter().flat_map(|it| it.args.iter().flatten());
     let variables = pod.containers.iter().flat_map(|it| it.env.iter().flatten()).map(|it| &it.name);
     let settings: Vec<String> = arguments.chain(variables).map(|it| it.to_lowercase().replace('_', ".")).collect();
-    let has = |name: &str| settings.iter().any(|it| it.split('=').next().is_some_and(|key| key.contains(name)));
-    if has(".acme.") {
+    let has_setting = |name: &str| settings.iter().any(|it| it.split('=').next().is_some_and(|key| key.contains(name)));
+    if has_setting(".acme.") {
         Some("a further pod could order its ACME certificates again")
-    } else if has("experimental.plugins.") {
+    } else if has_setting("experimental.plugins.") {
         Some("a further pod would have to download its plugins")
-    } else if has("--configfile") {
+    } else if has_setting("--configfile") {
         Some("its configuration file may enable ACME or plugins")
     } else {
         let has_claim = pod.volumes.iter().flatten().any(|it| it.persistent_volume_claim.is_some());

@@ -1,3 +1,5 @@
+//! Finds other tools that upgrade K3s, and could do so during a run: the system-upgrade-controller and Rancher.
+
 use belay_facts::{UpgradeTool, Workload};
 use k8s_openapi::api::core::v1::{Node, PodSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;

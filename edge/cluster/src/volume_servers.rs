@@ -22,7 +22,7 @@ pub(crate) struct VolumeServers<'a> {
 /// Whether any volume names a server, which may be a Service.
 pub(crate) fn has_address_of_server(pods: &[Pod], volumes: &[PersistentVolume]) -> bool {
     volumes.iter().any(|it| address_of(it).is_some())
-        || pods.iter().flat_map(own_volumes).any(|it| address_of_own(it).is_some())
+        || pods.iter().flat_map(inline_volumes).any(|it| address_of_inline(it).is_some())
 }
 
 impl VolumeServers<'_> {
@@ -39,11 +39,14 @@ impl VolumeServers<'_> {
                 Some(address) => self.node_at(address),
                 None => self.node_of_share_manager(volume),
             };
-            found.extend(node.map(|node| (volume.name_any(), node)));
+            if let Some(node) = node {
+                found.insert(volume.name_any(), node);
+            }
         }
-        for volume in own_volumes(pod) {
-            let node = address_of_own(volume).and_then(|address| self.node_at(address));
-            found.extend(node.map(|node| (volume.name.clone(), node)));
+        for volume in inline_volumes(pod) {
+            if let Some(node) = address_of_inline(volume).and_then(|address| self.node_at(address)) {
+                found.insert(volume.name.clone(), node);
+            }
         }
         found
     }
@@ -68,15 +71,15 @@ impl VolumeServers<'_> {
         })
     }
 
-    /// A server with pods on several nodes survives the loss of any one of them.
+    /// The node of the matching pods, if they are all on one. A server with pods on several nodes survives the loss of any one.
     fn only_node_of(&self, is_server: impl Fn(&Pod) -> bool) -> Option<String> {
         let servers = self.pods.iter().filter(|&pod| !has_ended(pod) && is_server(pod));
         let nodes: BTreeSet<&str> = servers.map(node_of).filter(|node| !node.is_empty()).collect();
-        nodes.first().filter(|_| nodes.len() == 1).map(|node| (*node).to_owned())
+        if nodes.len() == 1 { nodes.first().map(|node| (*node).to_owned()) } else { None }
     }
 }
 
-fn own_volumes(pod: &Pod) -> &[Volume] {
+fn inline_volumes(pod: &Pod) -> &[Volume] {
     pod.spec.as_ref().and_then(|spec| spec.volumes.as_deref()).unwrap_or_default()
 }
 
@@ -90,7 +93,7 @@ fn address_of(volume: &PersistentVolume) -> Option<&str> {
     built_in.or(of_driver).map(String::as_str)
 }
 
-fn address_of_own(volume: &Volume) -> Option<&str> {
+fn address_of_inline(volume: &Volume) -> Option<&str> {
     volume.nfs.as_ref().map(|it| it.server.as_str()).or(volume.iscsi.as_ref().map(|it| it.target_portal.as_str()))
 }
 

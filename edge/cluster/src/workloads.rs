@@ -67,7 +67,8 @@ fn summary(
     template: Option<&PodTemplateSpec>,
 ) -> Summary {
     let namespace = object.namespace().unwrap_or_default();
-    let pods = template.filter(|_| namespace == ADD_ONS).and_then(|pods| pods.spec.as_ref());
+    // `Workload::images` is filled only for add-ons.
+    let pods = if namespace == ADD_ONS { template.and_then(|pods| pods.spec.as_ref()) } else { None };
     let containers = pods.into_iter().flat_map(|spec| spec.init_containers.iter().flatten().chain(&spec.containers));
     let mut images: Vec<String> = containers.filter_map(|container| container.image.clone()).collect();
     images.sort();

@@ -1,3 +1,5 @@
+//! The health check that writes a ConfigMap, reads it back and deletes it, to verify that the datastore works.
+
 use std::time::Instant;
 
 use belay_facts::Span;
@@ -31,7 +33,7 @@ impl Api {
     /// new one is deleted even if the read fails.
     pub async fn write_and_read(&self, run: &str) -> Result<WriteRead, ClusterError> {
         let name = name(run);
-        let since = Instant::now();
+        let started = Instant::now();
         let maps = kube::Api::<ConfigMap>::namespaced(self.client.clone(), "kube-system");
         self.delete_write(&maps, &name, None).await?;
         let written = self.write(&maps, run, &name).await?;
@@ -39,13 +41,13 @@ impl Api {
         let deleted = self.delete_write(&maps, &name, written.metadata.uid.clone()).await;
         let read = read?;
         deleted?;
-        let asking = format!("checking whether the ConfigMap kube-system/{name} is gone");
-        let gone = self.ask_for(&asking, maps.get(&name)).await?.is_none();
+        let action = format!("checking whether the ConfigMap kube-system/{name} is gone");
+        let gone = self.ask_for(&action, maps.get(&name)).await?.is_none();
         Ok(WriteRead {
             revision: written.metadata.resource_version.as_deref().and_then(|text| text.parse().ok()).unwrap_or(0),
             read_back: read.data == written.data && read.metadata.uid == written.metadata.uid,
             gone,
-            took: since.elapsed().into(),
+            took: started.elapsed().into(),
         })
     }
 
@@ -56,8 +58,8 @@ impl Api {
         // The time makes the content unique, so that a stale read is noticed.
         let written = [("run".to_owned(), run.to_owned()), ("written".to_owned(), Timestamp::now().to_string())];
         map.data = Some(written.into());
-        let asking = format!("creating the ConfigMap kube-system/{name}");
-        self.ask(&asking, maps.create(&PostParams::default(), &map)).await
+        let action = format!("creating the ConfigMap kube-system/{name}");
+        self.ask(&action, maps.create(&PostParams::default(), &map)).await
     }
 
     /// Deletes the ConfigMap, and returns whether it existed. With a `uid`, only the object with that UID is deleted.
@@ -67,13 +69,13 @@ impl Api {
         name: &str,
         uid: Option<String>,
     ) -> Result<bool, ClusterError> {
-        let how = match uid {
+        let params = match uid {
             Some(uid) => {
                 DeleteParams::background().preconditions(Preconditions { uid: Some(uid), resource_version: None })
             }
             None => DeleteParams::background(),
         };
-        let asking = format!("deleting the ConfigMap kube-system/{name}");
-        Ok(self.ask_for(&asking, maps.delete(name, &how)).await?.is_some())
+        let action = format!("deleting the ConfigMap kube-system/{name}");
+        Ok(self.ask_for(&action, maps.delete(name, &params)).await?.is_some())
     }
 }

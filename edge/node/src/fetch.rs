@@ -1,3 +1,5 @@
+//! Downloads a backup from a node.
+
 use std::path::Path;
 
 use belay_facts::Span;
@@ -7,7 +9,7 @@ use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use crate::{Link, LinkError};
 
 /// Enough for a list of several hundred files.
-const LIST: Span = Span::seconds(30);
+const LIST_TIMEOUT: Span = Span::seconds(30);
 
 impl Link {
     /// Lists the files of a run's backup on the node.
@@ -16,7 +18,7 @@ impl Link {
     /// If there is no such backup, or the node does not answer.
     pub async fn backup(&mut self, run: &str) -> Result<BackupListing, LinkError> {
         let what = "list its backup";
-        match self.call(&Request::ListBackup { run: run.to_owned() }, what, LIST, |_| {}).await? {
+        match self.call(&Request::ListBackup { run: run.to_owned() }, what, LIST_TIMEOUT, |_| {}).await? {
             Reply::Backup(listing) => Ok(listing),
             _ => Err(LinkError::Confused { node: self.node().to_owned(), what: what.to_owned() }),
         }

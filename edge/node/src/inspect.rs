@@ -1,3 +1,5 @@
+//! Reads a node's facts and API credentials through its helper.
+
 use std::time::Duration;
 
 use belay_facts::{NodeFacts, Span, Unread};
@@ -8,8 +10,8 @@ use crate::without_root::{is_denied, without_root};
 use crate::{Link, LinkError, certificates};
 
 /// How long the helper may take to read all facts of a node. The integrity check of a large database takes longest.
-const INSPECT: Span = Span::seconds(120);
-const ASK: Span = Span::seconds(15);
+const INSPECT_TIMEOUT: Span = Span::seconds(120);
+const REQUEST_TIMEOUT: Span = Span::seconds(15);
 /// A busy datastore may miss a request. Belay makes up to `TRIES` attempts, `PAUSE` apart, and stops retrying after `ASK_AGAIN_WITHIN`.
 const TRIES: u32 = 3;
 const PAUSE: Duration = Duration::from_millis(500);
@@ -33,10 +35,10 @@ impl Link {
     /// # Errors
     /// If the node does not answer. A fact that cannot be read results in a note, not an error.
     pub async fn inspect(&mut self, now: jiff::Timestamp) -> Result<Inspected, LinkError> {
-        let begun = Instant::now();
+        let started = Instant::now();
         for _ in 1..TRIES {
             let inspected = self.inspect_once(now).await?;
-            if !may_be_busy(&inspected.node) || begun.elapsed() > ASK_AGAIN_WITHIN {
+            if !may_be_busy(&inspected.node) || started.elapsed() > ASK_AGAIN_WITHIN {
                 return Ok(inspected);
             }
             tokio::time::sleep(PAUSE).await;
@@ -49,7 +51,7 @@ impl Link {
     pub async fn finish_integrity_check(&mut self, node: &mut NodeFacts) {
         if let Some(datastore) = node.datastore.as_mut().filter(|it| it.keys.is_some() && it.integrity.is_none())
             && let Ok(Reply::Integrity { said }) =
-                self.call(&Request::Integrity, "check its datastore", INSPECT, |_| {}).await
+                self.call(&Request::Integrity, "check its datastore", INSPECT_TIMEOUT, |_| {}).await
         {
             datastore.integrity = said;
         }
@@ -57,7 +59,7 @@ impl Link {
 
     async fn inspect_once(&mut self, now: jiff::Timestamp) -> Result<Inspected, LinkError> {
         let what = "report its facts";
-        let Reply::Inspection(inspection) = self.call(&Request::Inspect, what, INSPECT, |_| {}).await? else {
+        let Reply::Inspection(inspection) = self.call(&Request::Inspect, what, INSPECT_TIMEOUT, |_| {}).await? else {
             return Err(LinkError::Confused { node: self.node().to_owned(), what: what.to_owned() });
         };
         let Inspection { mut node, certificates: files, mut notes } = *inspection;
@@ -87,7 +89,7 @@ impl Link {
     /// A fault if the helper cannot read them, or any other error if the node does not answer.
     pub async fn credentials(&mut self) -> Result<Credentials, LinkError> {
         let what = "send the credentials of its API server";
-        match self.call(&Request::Credentials, what, ASK, |_| {}).await? {
+        match self.call(&Request::Credentials, what, REQUEST_TIMEOUT, |_| {}).await? {
             Reply::Credentials(credentials) => Ok(*credentials),
             _ => Err(LinkError::Confused { node: self.node().to_owned(), what: what.to_owned() }),
         }
@@ -96,8 +98,8 @@ impl Link {
 
 /// Whether K3s is running but did not answer a request, so that a retry may succeed.
 fn may_be_busy(node: &NodeFacts) -> bool {
-    let is_silent =
+    let is_etcd_unhealthy =
         node.datastore.as_ref().is_some_and(|it| it.etcd.as_ref().is_some_and(|etcd| etcd.healthy == Some(false)));
     node.unit.as_ref().is_some_and(|unit| unit.active_state == "active")
-        && (is_silent || !node.helper.unread.is_empty())
+        && (is_etcd_unhealthy || !node.helper.unread.is_empty())
 }

@@ -18,7 +18,7 @@ use crate::{ApiTransport, LinkError};
 /// How many bytes of a file go into one frame.
 const CHUNK: usize = 1024 * 1024;
 /// How long the handshake may take.
-const HANDSHAKE: Span = Span::seconds(30);
+const HANDSHAKE_TIMEOUT: Span = Span::seconds(30);
 
 /// A channel to the helper on one node. It carries one request at a time, each with a deadline.
 ///
@@ -46,7 +46,9 @@ enum Peer {
 
 impl Drop for Link {
     fn drop(&mut self) {
-        if let (Peer::Remote { ssh, .. }, false) = (&self.peer, self.broken) {
+        if !self.broken
+            && let Peer::Remote { ssh, .. } = &self.peer
+        {
             ssh.keep_for_next_link();
         }
     }
@@ -125,7 +127,7 @@ impl Link {
         let identity = HelperIdentity { version: String::new(), boot_id: String::new(), uid: 0, virtual_address: None };
         let mut link = Self { node: node.to_owned(), identity, input, output, broken: false, peer, on_clone: false };
         let hello = Request::Hello { version: HELLO_VERSION, by: Some(belay_journal::this_process()) };
-        match link.call(&hello, "do the handshake", HANDSHAKE, |_| {}).await? {
+        match link.call(&hello, "do the handshake", HANDSHAKE_TIMEOUT, |_| {}).await? {
             Reply::Hello { version, helper, boot_id, uid, virtual_address } if version == HELLO_VERSION => {
                 link.identity = HelperIdentity { version: helper, boot_id, uid, virtual_address };
                 Ok(link)
@@ -194,7 +196,7 @@ impl Link {
         &self.node
     }
 
-    /// Sends a request and waits for the answer. `what` completes "when it was asked to …" in errors.
+    /// Sends a request and waits for the answer. `what` completes "a request to …" in errors.
     ///
     /// # Errors
     /// `Fault` if the helper refused the request or failed. After any other error it is unknown what the request did.

@@ -18,27 +18,27 @@ pub(crate) fn find_helper(machine: Option<Architecture>) -> Result<PathBuf, Link
     if let Some(path) = std::env::var_os("BELAY_HELPER") {
         return Ok(PathBuf::from(path));
     }
-    let beside = std::env::current_exe().ok().and_then(|own| Some(own.parent()?.to_path_buf()));
+    let next_to_belay = std::env::current_exe().ok().and_then(|belay| Some(belay.parent()?.to_path_buf()));
     let packaged = Path::new(HELPER_PATH).parent().map(Path::to_path_buf);
-    find_in(&beside.into_iter().chain(packaged).collect::<Vec<_>>(), machine)
+    find_in(&next_to_belay.into_iter().chain(packaged).collect::<Vec<_>>(), machine)
 }
 
 fn find_in(directories: &[PathBuf], machine: Option<Architecture>) -> Result<PathBuf, LinkError> {
-    let own = directories.iter().map(|dir| dir.join(NAME));
-    let others = directories.iter().filter_map(|dir| Some(dir.join(format!("{NAME}-{}", machine?.debian()))));
-    let looked: Vec<PathBuf> = own.chain(others).collect();
-    let there: Vec<&PathBuf> = looked.iter().filter(|path| path.is_file()).collect();
-    let fits = there.iter().find(|path| machine.is_none() || program_of(path) == machine);
-    match fits.or(there.first()) {
+    let native = directories.iter().map(|dir| dir.join(NAME));
+    let for_machine = directories.iter().filter_map(|dir| Some(dir.join(format!("{NAME}-{}", machine?.debian()))));
+    let candidates: Vec<PathBuf> = native.chain(for_machine).collect();
+    let existing: Vec<&PathBuf> = candidates.iter().filter(|path| path.is_file()).collect();
+    let matching = existing.iter().find(|path| machine.is_none() || architecture_of(path) == machine);
+    match matching.or(existing.first()) {
         Some(path) => Ok((*path).clone()),
         None => {
-            let looked = looked.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ");
-            Err(LinkError::NoHelper { looked })
+            let candidates = candidates.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ");
+            Err(LinkError::NoHelper { looked: candidates })
         }
     }
 }
 
-fn program_of(path: &Path) -> Option<Architecture> {
+fn architecture_of(path: &Path) -> Option<Architecture> {
     let mut header = [0; 20];
     File::open(path).ok()?.read_exact(&mut header).ok()?;
     Architecture::of_program(&header)

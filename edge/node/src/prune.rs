@@ -1,12 +1,14 @@
+//! Lists and removes the files that earlier runs left on a node.
+
 use belay_facts::{Retention, Span};
 use belay_wire::{Leftover, Reply, Request};
 
 use crate::{Link, LinkError};
 
 /// The timeout is long because the helper computes the sizes of entire directory trees.
-const LIST: Span = Span::seconds(120);
+const LIST_TIMEOUT: Span = Span::seconds(120);
 /// Enough for many small files on a slow disk.
-const REMOVE: Span = Span::seconds(600);
+const REMOVE_TIMEOUT: Span = Span::seconds(600);
 
 impl Link {
     /// Files that earlier runs left on the node and that may be removed.
@@ -15,7 +17,7 @@ impl Link {
     /// A fault while a run is open on the node, or any other error if the node does not answer.
     pub async fn leftovers(&mut self, retention: Option<Retention>) -> Result<Vec<Leftover>, LinkError> {
         let what = "list the leftovers of old runs";
-        match self.call(&Request::Leftovers { retention }, what, LIST, |_| {}).await? {
+        match self.call(&Request::Leftovers { retention }, what, LIST_TIMEOUT, |_| {}).await? {
             Reply::Leftovers(found) => Ok(found),
             _ => Err(LinkError::Confused { node: self.node().to_owned(), what: what.to_owned() }),
         }
@@ -31,7 +33,7 @@ impl Link {
         paths: Vec<String>,
     ) -> Result<Vec<Leftover>, LinkError> {
         let what = "remove the leftovers of old runs";
-        match self.call(&Request::Prune { paths, retention }, what, REMOVE, |_| {}).await? {
+        match self.call(&Request::Prune { paths, retention }, what, REMOVE_TIMEOUT, |_| {}).await? {
             Reply::Leftovers(removed) => Ok(removed),
             _ => Err(LinkError::Confused { node: self.node().to_owned(), what: what.to_owned() }),
         }

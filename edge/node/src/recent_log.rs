@@ -6,7 +6,7 @@ use belay_wire::{Reply, Request};
 use crate::{Link, LinkError};
 
 /// How long the node may take to read its logs.
-const READ: Span = Span::seconds(60);
+const READ_TIMEOUT: Span = Span::seconds(60);
 
 impl Link {
     /// What K3s and containerd have logged on the node during the period `last`, with tokens masked. The result is at most 8 MiB.
@@ -17,7 +17,7 @@ impl Link {
         let request = Request::RecentLog { unit: unit.to_owned(), data_dir: data_dir.to_owned(), last };
         let what = "send its log";
         let mut bytes = Vec::new();
-        match self.call_into(&request, &mut bytes, Path::new("memory"), what, READ).await? {
+        match self.call_into(&request, &mut bytes, Path::new("memory"), what, READ_TIMEOUT).await? {
             Reply::Read { .. } => Ok(String::from_utf8_lossy(&bytes).into_owned()),
             _ => Err(LinkError::Confused { node: self.node().to_owned(), what: what.to_owned() }),
         }

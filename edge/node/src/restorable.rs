@@ -1,3 +1,6 @@
+//! Requests that prepare a restore or a manual rollback. An *earlier state* is a backup or a rollback copy from which a server can
+//! be restored.
+
 use std::path::Path;
 
 use belay_facts::{CopyKind, Digest, Span};
@@ -6,13 +9,13 @@ use tokio::io::AsyncRead;
 
 use crate::{Link, LinkError};
 
-const LIST: Span = Span::seconds(60);
+const LIST_TIMEOUT: Span = Span::seconds(60);
 /// Enough to read two complete datastores from a slow disk, and to take a snapshot of etcd first.
-const COMPARE: Span = Span::seconds(300);
+const COMPARE_TIMEOUT: Span = Span::seconds(300);
 /// Enough to send the K3s binary, the largest file of a backup, over a mobile network.
-const SEND: Span = Span::seconds(1800);
+const SEND_TIMEOUT: Span = Span::seconds(1800);
 /// Enough to read and decrypt a complete datastore.
-const PROVE: Span = Span::seconds(900);
+const VERIFY_TIMEOUT: Span = Span::seconds(900);
 
 impl Link {
     /// The earlier states of the server that the node can restore, oldest first.
@@ -21,7 +24,7 @@ impl Link {
     /// If the node does not answer.
     pub async fn restorables(&mut self) -> Result<Vec<Restorable>, LinkError> {
         let what = "list the states that it can restore";
-        match self.call(&Request::Restorables, what, LIST, |_| {}).await? {
+        match self.call(&Request::Restorables, what, LIST_TIMEOUT, |_| {}).await? {
             Reply::Restorables(found) => Ok(found),
             _ => Err(LinkError::Confused { node: self.node().to_owned(), what: what.to_owned() }),
         }
@@ -32,10 +35,10 @@ impl Link {
     /// # Errors
     /// A fault if it no longer exists or cannot be read, or any other error if the node does not answer.
     pub async fn earlier(&mut self, what: CopyKind, run: &str) -> Result<Earlier, LinkError> {
-        let doing = "describe an earlier state";
-        match self.call(&Request::Earlier { what, run: run.to_owned() }, doing, COMPARE, |_| {}).await? {
+        let action = "describe an earlier state";
+        match self.call(&Request::Earlier { what, run: run.to_owned() }, action, COMPARE_TIMEOUT, |_| {}).await? {
             Reply::Earlier(earlier) => Ok(*earlier),
-            _ => Err(LinkError::Confused { node: self.node().to_owned(), what: doing.to_owned() }),
+            _ => Err(LinkError::Confused { node: self.node().to_owned(), what: action.to_owned() }),
         }
     }
 
@@ -50,10 +53,10 @@ impl Link {
         file: (&mut (dyn AsyncRead + Send + Unpin), &Path),
     ) -> Result<(), LinkError> {
         let request = Request::WriteBackup { run: run.to_owned(), name: name.to_owned() };
-        let doing = format!("receive {name} of a backup");
-        match self.call_with_content(&request, file, &doing, SEND).await? {
+        let action = format!("receive {name} of a backup");
+        match self.call_with_content(&request, file, &action, SEND_TIMEOUT).await? {
             Reply::Noted => Ok(()),
-            _ => Err(LinkError::Confused { node: self.node().to_owned(), what: doing }),
+            _ => Err(LinkError::Confused { node: self.node().to_owned(), what: action }),
         }
     }
 
@@ -63,13 +66,14 @@ impl Link {
     /// # Errors
     /// A fault if the backup is incomplete, or any other error if the node does not answer.
     pub async fn adopt_backup(&mut self, run: &str, manifests: &[Digest]) -> Result<Restorable, LinkError> {
-        let doing = "verify a backup";
-        let request = Request::AdoptBackup { run: run.to_owned(), within: PROVE, manifests: manifests.to_vec() };
-        match self.call(&request, doing, PROVE + LIST, |_| {}).await? {
+        let action = "verify a backup";
+        let request =
+            Request::AdoptBackup { run: run.to_owned(), within: VERIFY_TIMEOUT, manifests: manifests.to_vec() };
+        match self.call(&request, action, VERIFY_TIMEOUT + LIST_TIMEOUT, |_| {}).await? {
             Reply::Restorables(found) => found.into_iter().next(),
             _ => None,
         }
-        .ok_or_else(|| LinkError::Confused { node: self.node().to_owned(), what: doing.to_owned() })
+        .ok_or_else(|| LinkError::Confused { node: self.node().to_owned(), what: action.to_owned() })
     }
 
     /// The content of the user objects that the rollback of a run discarded.
@@ -78,7 +82,7 @@ impl Link {
     /// If the node does not answer.
     pub async fn lost_values(&mut self, run: &str) -> Result<LostValues, LinkError> {
         let what = "send the discarded objects";
-        match self.call(&Request::LostValues { run: run.to_owned() }, what, COMPARE, |_| {}).await? {
+        match self.call(&Request::LostValues { run: run.to_owned() }, what, COMPARE_TIMEOUT, |_| {}).await? {
             Reply::LostValues(values) => Ok(values),
             _ => Err(LinkError::Confused { node: self.node().to_owned(), what: what.to_owned() }),
         }
@@ -90,7 +94,7 @@ impl Link {
     /// If the node does not answer.
     pub async fn directories(&mut self, paths: Vec<String>) -> Result<Vec<DirectoryState>, LinkError> {
         let (count, what) = (paths.len(), "check the directories of volumes");
-        match self.call(&Request::Directories { paths }, what, LIST, |_| {}).await? {
+        match self.call(&Request::Directories { paths }, what, LIST_TIMEOUT, |_| {}).await? {
             Reply::Directories(states) if states.len() == count => Ok(states),
             _ => Err(LinkError::Confused { node: self.node().to_owned(), what: what.to_owned() }),
         }
@@ -103,10 +107,10 @@ impl Link {
     /// answer.
     pub async fn difference(&mut self, what: CopyKind, run: &str, within: Span) -> Result<Difference, LinkError> {
         let request = Request::Difference { what, run: run.to_owned(), within };
-        let doing = "compare its datastore with an earlier state";
-        match self.call(&request, doing, within + LIST, |_| {}).await? {
+        let action = "compare its datastore with an earlier state";
+        match self.call(&request, action, within + LIST_TIMEOUT, |_| {}).await? {
             Reply::Difference(difference) => Ok(difference),
-            _ => Err(LinkError::Confused { node: self.node().to_owned(), what: doing.to_owned() }),
+            _ => Err(LinkError::Confused { node: self.node().to_owned(), what: action.to_owned() }),
         }
     }
 }

@@ -31,24 +31,24 @@ use relay::RelayedPorts;
 pub use settings::{SshSettings, ssh_settings};
 
 /// How long the TCP connection and the key exchange may take.
-const CONNECT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval of keep-alive messages. The connection counts as lost after three of them without an answer.
-const ALIVE: Duration = Duration::from_secs(5);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a short command may take after the login.
-const ASK: Duration = Duration::from_secs(20);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(20);
 /// If the coordinator was killed, its master process ends after this many idle seconds.
-const IDLE: usize = 10;
+const IDLE_SECONDS: usize = 10;
 /// How long later links over the same login trust a check of the helper's digest.
-const CHECK_HOLDS: Duration = Duration::from_secs(60);
+const DIGEST_CHECK_VALIDITY: Duration = Duration::from_secs(60);
 /// How many local ports to try for a port forward, because another process may take a free port first.
-const PORTS: usize = 5;
+const PORT_ATTEMPTS: usize = 5;
 
 /// A connection to one node, and what is known about the login there.
 #[derive(Clone)]
 pub(crate) struct Ssh {
     session: Arc<Session>,
     /// A client of the master process, so that the login does not count as idle before the helper runs. On a busy machine,
-    /// more than [`IDLE`] seconds can pass between two commands.
+    /// more than [`IDLE_SECONDS`] can pass between two commands.
     keep_open: Option<Arc<UnixStream>>,
     to: Destination,
     /// The path of the helper on the node.
@@ -76,8 +76,13 @@ struct Output {
 
 impl Output {
     fn new(code: i32, stdout: &str, stderr: &str) -> Self {
-        let own = after_marker(stdout);
-        Self { code, stdout: own.unwrap_or(stdout).to_owned(), stderr: stderr.to_owned(), has_run: own.is_some() }
+        let command_output = after_marker(stdout);
+        Self {
+            code,
+            stdout: command_output.unwrap_or(stdout).to_owned(),
+            stderr: stderr.to_owned(),
+            has_run: command_output.is_some(),
+        }
     }
 
     /// Older versions of sudo-rs prefix their messages with `sudo-rs:`.
@@ -93,10 +98,10 @@ impl Ssh {
         let mut builder = SessionBuilder::default();
         builder
             .known_hosts_check(KnownHosts::Strict)
-            .connect_timeout(CONNECT)
-            .server_alive_interval(ALIVE)
+            .connect_timeout(CONNECT_TIMEOUT)
+            .server_alive_interval(KEEP_ALIVE_INTERVAL)
             .control_directory(control_directory());
-        if let Some(idle) = NonZeroUsize::new(IDLE) {
+        if let Some(idle) = NonZeroUsize::new(IDLE_SECONDS) {
             builder.control_persist(ControlPersist::IdleFor(idle));
         }
         if let Some(user) = to.user() {
@@ -126,7 +131,7 @@ impl Ssh {
             machine: String::new(),
             only_plans: false,
         };
-        let output = ssh.run("id -u; uname -m", &[], None, ASK).await?;
+        let output = ssh.run("id -u; uname -m", &[], None, COMMAND_TIMEOUT).await?;
         if output.stdout.trim() == PLANNER_GREETING {
             return Ok(Self { only_plans: true, ..ssh });
         }
@@ -151,11 +156,11 @@ impl Ssh {
 
     /// Logs in to a node and ensures that this Belay process's helper is installed there.
     pub(crate) async fn with_helper(to: &Destination) -> Result<Self, SshError> {
-        let mut ssh = match Self::take_kept(to).await {
-            Some(kept) => kept,
+        let mut ssh = match Self::take_idle_login(to).await {
+            Some(idle) => idle,
             None => Self::connect(to).await?,
         };
-        if !ssh.only_plans && ssh.helper_checked.is_none_or(|at| at.elapsed() >= CHECK_HOLDS) {
+        if !ssh.only_plans && ssh.helper_checked.is_none_or(|at| at.elapsed() >= DIGEST_CHECK_VALIDITY) {
             ssh.helper = ssh.install_helper().await?;
             ssh.helper_checked = Some(Instant::now());
         }
@@ -165,9 +170,13 @@ impl Ssh {
     pub(crate) async fn start_helper(&mut self) -> Result<Child<Arc<Session>>, SshError> {
         let mut child = self.run_helper("serve", Stdio::piped(), Stdio::piped()).await?;
         self.keep_open = None;
-        if let Some(output) = child.stdout().as_mut().filter(|_| !self.only_plans) {
-            let skipped = tokio::time::timeout(ASK, skip_to_marker(output)).await;
-            let skipped = skipped.map_err(|_| self.no_answer(format!("no response within {} s", ASK.as_secs())))?;
+        // Skip what the login printed before the helper started. A forced command prints no marker (see `marker`).
+        if !self.only_plans
+            && let Some(output) = child.stdout().as_mut()
+        {
+            let skipped = tokio::time::timeout(COMMAND_TIMEOUT, skip_to_marker(output)).await;
+            let skipped =
+                skipped.map_err(|_| self.no_answer(format!("no response within {} s", COMMAND_TIMEOUT.as_secs())))?;
             skipped.map_err(|error| self.no_answer(error.to_string()))?;
         }
         Ok(child)
@@ -206,23 +215,26 @@ impl Ssh {
             .rsplit_once(':')
             .and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.parse::<u16>().ok()?)))
             .ok_or_else(|| fail("expected host:port".to_owned()))?;
-        let mut last = String::new();
-        for _ in 0..PORTS {
+        let mut last_error = String::new();
+        for _ in 0..PORT_ATTEMPTS {
             let free = std::net::TcpListener::bind(("127.0.0.1", 0)).and_then(|listener| listener.local_addr());
-            let here = free.map_err(|error| fail(error.to_string()))?.port();
-            let (from, to) = (Socket::new("127.0.0.1", here), Socket::new(host, port));
-            match tokio::time::timeout(ASK, self.session.request_port_forward(ForwardType::Local, from, to)).await {
-                Ok(Ok(())) => return Ok(here),
-                Ok(Err(error)) => last = with_causes(&error),
-                Err(_) => return Err(fail(format!("no response within {} s", ASK.as_secs()))),
+            let local_port = free.map_err(|error| fail(error.to_string()))?.port();
+            let (from, to) = (Socket::new("127.0.0.1", local_port), Socket::new(host, port));
+            match tokio::time::timeout(COMMAND_TIMEOUT, self.session.request_port_forward(ForwardType::Local, from, to))
+                .await
+            {
+                Ok(Ok(())) => return Ok(local_port),
+                Ok(Err(error)) => last_error = with_causes(&error),
+                Err(_) => return Err(fail(format!("no response within {} s", COMMAND_TIMEOUT.as_secs()))),
             }
         }
-        Err(fail(last))
+        Err(fail(last_error))
     }
 
     /// Whether the connection still works. Detecting a silently dropped connection takes a few seconds.
     pub(crate) async fn is_connected(&self) -> bool {
-        matches!(tokio::time::timeout(ASK, self.session.check()).await, Ok(Ok(()))) && !self.has_lost_relay()
+        matches!(tokio::time::timeout(COMMAND_TIMEOUT, self.session.check()).await, Ok(Ok(())))
+            && !self.has_lost_relay()
     }
 
     /// Runs a shell script as root, with `arguments` as `$1` and so on, and `input` as its standard input.
@@ -254,7 +266,7 @@ impl Ssh {
         command.args(["-c", &marked(script), "belay"]).args(arguments);
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         command.stdin(if input.is_some() { Stdio::piped() } else { Stdio::null() });
-        let ran = async {
+        let execution = async {
             let mut child = command.spawn().await.map_err(|error| self.no_answer(with_causes(&error)))?;
             if let (Some(input), Some(mut to)) = (input, child.stdin().take()) {
                 // Ignore errors: a command that exits before it has read its input reports the reason itself.
@@ -276,7 +288,7 @@ impl Ssh {
                 Err(error) => Err(self.no_answer(with_causes(&error))),
             }
         };
-        match tokio::time::timeout(within, ran).await {
+        match tokio::time::timeout(within, execution).await {
             Ok(output) => output,
             Err(_) => Err(self.no_answer(format!("no response within {} s", within.as_secs()))),
         }
@@ -292,7 +304,7 @@ impl Ssh {
 /// # Errors
 /// If the login or the script fails.
 pub async fn run_script(to: &Destination, script: &str, arguments: &[&str]) -> Result<(), SshError> {
-    let output = Ssh::connect(to).await?.run_as_root(script, arguments, None, ASK).await?;
+    let output = Ssh::connect(to).await?.run_as_root(script, arguments, None, COMMAND_TIMEOUT).await?;
     if output.code == 0 { Ok(()) } else { Err(SshError::Script { to: to.clone(), says: printable(&output.stderr) }) }
 }
 

@@ -46,7 +46,9 @@ pub(crate) fn without_root(node: &mut NodeFacts, denied: &dyn Fn(&Path) -> bool)
         unread.add_denied("node.certificates", &path);
     }
     if let Some(unit) = &node.unit {
-        if let Some(program) = unit.exec.first().filter(|_| node.binary.is_none()) {
+        if node.binary.is_none()
+            && let Some(program) = unit.exec.first()
+        {
             unread.check("node.binary", Path::new(program.trim_start_matches(['-', '@', ':', '+', '!'])), denied);
         }
         let process = PathBuf::from(format!("/proc/{}", unit.main_pid));
@@ -146,7 +148,9 @@ fn remove_unread(node: &mut NodeFacts, unread: &[Unread]) {
     if is_unread("node.process") {
         node.process = None;
     }
-    if let Some(process) = node.process.as_mut().filter(|_| is_unread("node.process.newer_files")) {
+    if is_unread("node.process.newer_files")
+        && let Some(process) = &mut node.process
+    {
         process.newer_files = None;
     }
     if is_unread("node.disks.data") {

@@ -11,7 +11,7 @@ use tokio::process::Command;
 use tokio::task::JoinSet;
 
 /// How much of the beginning and of the end of the output is kept. Only one line is shown.
-const KEPT: usize = 4096;
+const KEPT_BYTES: usize = 4096;
 /// How long Belay waits for the end of the output after the program has ended. A process that it left in the background may
 /// keep the output open.
 const OUTPUT_TIME: Duration = Duration::from_millis(200);
@@ -29,18 +29,18 @@ impl Drop for ProcessGroup {
 }
 
 /// Runs a command with this standard input. Exit code 0 is a success. Returns the last line of output, which an error includes too.
-pub async fn run(words: &[String], input: &str, within: Duration) -> Result<String, String> {
-    run_with(words, None, input, within).await
+pub async fn run(command_line: &[String], input: &str, within: Duration) -> Result<String, String> {
+    run_with(command_line, None, input, within).await
 }
 
 /// Like [`run`], but sets `KUBECONFIG` to the given file.
 pub async fn run_with(
-    words: &[String],
+    command_line: &[String],
     kubeconfig: Option<&Path>,
     input: &str,
     within: Duration,
 ) -> Result<String, String> {
-    let Some((program, arguments)) = words.split_first() else { return Err("there is no command".to_owned()) };
+    let Some((program, arguments)) = command_line.split_first() else { return Err("there is no command".to_owned()) };
     let mut command = Command::new(program);
     command.args(arguments).current_dir("/").process_group(0).kill_on_drop(true);
     command.envs(kubeconfig.map(|path| ("KUBECONFIG", path)));
@@ -60,33 +60,38 @@ pub async fn run_with(
         // An error only means that the command does not read its input.
         readers.spawn(async move { drop(stdin.write_all(input.as_bytes()).await) });
     }
-    child.stdout.take().into_iter().for_each(|from| drop(readers.spawn(keep_ends(from, Arc::clone(&output)))));
-    child.stderr.take().into_iter().for_each(|from| drop(readers.spawn(keep_ends(from, Arc::clone(&output)))));
+    if let Some(stdout) = child.stdout.take() {
+        readers.spawn(read_head_and_tail(stdout, Arc::clone(&output)));
+    }
+    if let Some(stderr) = child.stderr.take() {
+        readers.spawn(read_head_and_tail(stderr, Arc::clone(&output)));
+    }
     let ended = tokio::time::timeout(within, child.wait()).await;
     let _ = tokio::time::timeout(OUTPUT_TIME, async { while readers.join_next().await.is_some() {} }).await;
     let last = last_line(&output.lock().unwrap_or_else(PoisonError::into_inner));
-    let said = if last.is_empty() { String::new() } else { format!(": {last}") };
+    let output_suffix = if last.is_empty() { String::new() } else { format!(": {last}") };
     match ended {
-        Err(_) => Err(format!("it did not finish within {} s{said}", within.as_secs())),
+        Err(_) => Err(format!("it did not finish within {} s{output_suffix}", within.as_secs())),
         Ok(Err(error)) => Err(error.to_string()),
-        Ok(Ok(status)) if status.success() => Ok(format!("exit code 0{said}")),
+        Ok(Ok(status)) if status.success() => Ok(format!("exit code 0{output_suffix}")),
         Ok(Ok(status)) => match status.code() {
-            Some(code) => Err(format!("exit code {code}{said}")),
-            None => Err(format!("it was killed by a signal{said}")),
+            Some(code) => Err(format!("exit code {code}{output_suffix}")),
+            None => Err(format!("it was killed by a signal{output_suffix}")),
         },
     }
 }
 
-async fn keep_ends(mut from: impl AsyncRead + Unpin, kept: Arc<Mutex<Vec<u8>>>) {
-    let mut part = vec![0; KEPT];
+/// Appends a stream to `buffer`. If that grows too long, its middle is replaced with a line break.
+async fn read_head_and_tail(mut from: impl AsyncRead + Unpin, buffer: Arc<Mutex<Vec<u8>>>) {
+    let mut part = vec![0; KEPT_BYTES];
     while let Ok(read) = from.read(&mut part).await
         && read > 0
     {
-        let mut kept = kept.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.extend(part.iter().take(read));
-        let surplus = kept.len().saturating_sub(2 * KEPT);
+        let mut buffer = buffer.lock().unwrap_or_else(PoisonError::into_inner);
+        buffer.extend(part.iter().take(read));
+        let surplus = buffer.len().saturating_sub(2 * KEPT_BYTES);
         if surplus > 0 {
-            kept.splice(KEPT..=KEPT + surplus, *b"\n");
+            buffer.splice(KEPT_BYTES..=KEPT_BYTES + surplus, *b"\n");
         }
     }
 }

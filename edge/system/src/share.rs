@@ -26,8 +26,13 @@ struct Probe {
 }
 
 fn answer_timeout() -> Duration {
-    let of_test = std::env::var("BELAY_SHARE_TIMEOUT_MS").ok().filter(|_| cfg!(feature = "short-deadlines"));
-    of_test.and_then(|it| it.parse().ok()).map_or(ANSWER_TIMEOUT, Duration::from_millis)
+    if cfg!(feature = "short-deadlines")
+        && let Ok(text) = std::env::var("BELAY_SHARE_TIMEOUT_MS")
+        && let Ok(millis) = text.parse()
+    {
+        return Duration::from_millis(millis);
+    }
+    ANSWER_TIMEOUT
 }
 
 fn no_answer(path: &Path, within: Duration) -> io::Error {
@@ -37,19 +42,21 @@ fn no_answer(path: &Path, within: Duration) -> io::Error {
     )
 }
 
+/// Starts a thread that queries the file system of `path`, unless a probe of it or of a parent directory is still pending.
+/// Returns the probed path and its probe.
 fn start_probe(path: &Path) -> io::Result<(PathBuf, Arc<Probe>)> {
     let mut pending = PENDING.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some((known, probe)) = pending.iter().find(|(known, _)| path.starts_with(known)) {
         return Ok((known.clone(), Arc::clone(probe)));
     }
     let probe = Arc::new(Probe { started: Instant::now(), has_answer: Mutex::new(false), answered: Condvar::new() });
-    let (own, probed) = (Arc::clone(&probe), path.to_owned());
+    let (thread_probe, probed) = (Arc::clone(&probe), path.to_owned());
     std::thread::Builder::new().spawn(move || {
         // `statfs` queries the server, whereas `stat` may be served from a cache. An error also counts as a response.
         let _ = probed.ancestors().find(|path| rustix::fs::statfs(*path).is_ok());
         PENDING.lock().unwrap_or_else(PoisonError::into_inner).remove(&probed);
-        *own.has_answer.lock().unwrap_or_else(PoisonError::into_inner) = true;
-        own.answered.notify_all();
+        *thread_probe.has_answer.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        thread_probe.answered.notify_all();
     })?;
     pending.insert(path.to_owned(), Arc::clone(&probe));
     Ok((path.to_owned(), probe))
@@ -58,9 +65,10 @@ fn start_probe(path: &Path) -> io::Result<(PathBuf, Arc<Probe>)> {
 fn probe(path: &Path, within: Duration) -> io::Result<()> {
     let (path, probe) = start_probe(path)?;
     let has_answer = probe.has_answer.lock().unwrap_or_else(PoisonError::into_inner);
-    let left = within.saturating_sub(probe.started.elapsed());
-    let waited = probe.answered.wait_timeout_while(has_answer, left, |has_answer| !*has_answer);
-    if *waited.unwrap_or_else(PoisonError::into_inner).0 { Ok(()) } else { Err(no_answer(&path, within)) }
+    let remaining = within.saturating_sub(probe.started.elapsed());
+    let waited = probe.answered.wait_timeout_while(has_answer, remaining, |has_answer| !*has_answer);
+    let (has_answer, _) = waited.unwrap_or_else(PoisonError::into_inner);
+    if *has_answer { Ok(()) } else { Err(no_answer(&path, within)) }
 }
 
 /// Whether the file system of `path` answers within two seconds. If not, it may still be waking up.
@@ -94,21 +102,21 @@ pub fn access<T: Send + 'static>(
 /// # Errors
 /// If the file system does not respond before the transfer, or stops responding during it.
 pub async fn guard<T>(path: &Path, transfer: impl Future<Output = T>) -> io::Result<T> {
-    let ask = |within| {
+    let probe_within = |within| {
         let path = path.to_owned();
         async move { tokio::task::spawn_blocking(move || probe(&path, within)).await? }
     };
-    ask(answer_timeout()).await?;
-    let silence = async {
+    probe_within(answer_timeout()).await?;
+    let watch_for_timeout = async {
         loop {
             tokio::time::sleep(PROBE_INTERVAL).await;
-            if let Err(error) = ask(answer_timeout() * BUSY_FACTOR).await {
+            if let Err(error) = probe_within(answer_timeout() * BUSY_FACTOR).await {
                 return error;
             }
         }
     };
     tokio::select! {
         done = transfer => Ok(done),
-        error = silence => Err(error),
+        error = watch_for_timeout => Err(error),
     }
 }

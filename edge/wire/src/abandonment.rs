@@ -16,6 +16,6 @@ pub struct Abandonment {
     /// Set if K3s must not start because `server/` and the binary belong to different versions. Only a restore can then repair the
     /// server.
     pub half: Option<String>,
-    /// What stays on the node until somebody prunes it.
+    /// The files that stay on the node until somebody prunes them.
     pub stays: Vec<Leftover>,
 }

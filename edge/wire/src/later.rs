@@ -35,12 +35,12 @@ impl LaterVersion {
 /// A clause that follows the name of the run.
 impl fmt::Display for LaterVersion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let own = env!("CARGO_PKG_VERSION");
+        let this_version = env!("CARGO_PKG_VERSION");
         let by =
             if self.belay.is_empty() { "a newer version of Belay".to_owned() } else { format!("Belay {}", self.belay) };
         write!(
             f,
-            "was changed by {by}; this version, {own}, does not recognise {} and leaves the run and K3s unchanged",
+            "was changed by {by}; this version, {this_version}, does not recognise {} and leaves the run and K3s unchanged",
             self.what
         )
     }

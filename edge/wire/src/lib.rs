@@ -1,4 +1,4 @@
-//! The protocol between a coordinator and the helper on a node.
+//! The protocol between a coordinator (the Belay process) and the helper on a node.
 //!
 //! This crate owns the frames, the handshake, the requests and their answers. A frame is a 4-byte big-endian length,
 //! one byte for its kind (`J` for JSON, `B` for raw bytes) and the payload. Only one request is in progress at a time,
@@ -46,9 +46,11 @@ pub const PREFIXES: [&str; 3] = ["/usr/local", "/opt", "/var/lib/belay"];
 pub const HELPER_PATH: &str = "/usr/local/lib/belay/belay-helper";
 /// What the helper prints if it is run through a planner's key with empty input. The coordinator recognizes such a key by this text.
 pub const PLANNER_GREETING: &str = "This key can only run belay check, belay plan and belay status.";
-/// The boot unit. Its name does not begin with `k3s`, so that K3s' own `k3s-killall.sh` leaves it alone.
+/// The unit that runs the rollback watchdog at boot.
+/// Its name does not begin with `k3s`, so that K3s' own `k3s-killall.sh` leaves it alone.
 pub const BOOT_UNIT: &str = "belay-guard.service";
-/// The timer that checks the lease every few seconds, and the unit that it starts for that. This unit is not the boot
+/// The watchdog's timer, which checks the coordinator's lease every few seconds,
+/// and the unit that it starts for that. This unit is not the boot
 /// unit: the boot unit is ordered before K3s, so it would wait for itself.
 pub const GUARD_TIMER: &str = "belay-guard.timer";
 pub const LEASE_UNIT: &str = "belay-lease.service";
@@ -56,7 +58,7 @@ pub const LEASE_UNIT: &str = "belay-lease.service";
 pub const TEND_UNIT: &str = "belay.service";
 /// The unit of a backup that is started as an isolated clone.
 pub const CLONE_UNIT: &str = "belay-clone.service";
-/// The file in `<unit>.d/` that adds the interlock to K3s' unit.
+/// The systemd drop-in in `<unit>.d/` that keeps K3s from starting while Belay replaces its data or binary.
 pub const INTERLOCK: &str = "50-belay-interlock.conf";
-/// The marker in the data directory. While it exists, K3s does not start, because `server/` is being exchanged.
+/// The start interlock's marker file in the data directory. While it exists, K3s does not start, because `server/` is being replaced.
 pub const MARKER: &str = ".belay-put-back";

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "kebab-case")]
 pub struct PortHistory {
     pub port: u16,
+    /// How many times the node has checked the port.
     pub looks: u64,
     /// Every period without a listener, in order.
     pub closed: Vec<PortClosed>,

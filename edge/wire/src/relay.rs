@@ -41,7 +41,7 @@ impl Relay {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let (relay, incoming) = (Arc::clone(self), self.register(id));
         self.send(OPEN, id, address.as_bytes());
-        thread::spawn(move || relay.join(id, Some(client), incoming));
+        thread::spawn(move || relay.copy_both_ways(id, Some(client), incoming));
     }
 
     /// Dispatches frames from the other end until it disconnects. `connect` opens the connections that it requests.
@@ -52,33 +52,37 @@ impl Relay {
             if *kind == OPEN {
                 let (relay, incoming, address) =
                     (Arc::clone(self), self.register(id), String::from_utf8_lossy(bytes).into_owned());
-                thread::spawn(move || relay.join(id, connect(&address), incoming));
+                thread::spawn(move || relay.copy_both_ways(id, connect(&address), incoming));
             } else if bytes.is_empty() {
-                self.forget(id);
-            } else if let Some(connection) = self.open().as_ref().and_then(|open| open.get(&id)) {
+                self.unregister(id);
+            } else if let Some(connection) = self.connections().as_ref().and_then(|open| open.get(&id)) {
                 let _ = connection.send(bytes.to_vec());
             }
         }
-        *self.open() = None;
+        *self.connections() = None;
     }
 
     #[must_use]
     pub fn has_ended(&self) -> bool {
-        self.open().is_none()
+        self.connections().is_none()
     }
 
-    fn open(&self) -> MutexGuard<'_, Option<Connections>> {
+    fn connections(&self) -> MutexGuard<'_, Option<Connections>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn register(&self, id: u64) -> Receiver<Vec<u8>> {
         let (sender, incoming) = mpsc::channel();
-        self.open().as_mut().and_then(|open| open.insert(id, sender));
+        if let Some(open) = self.connections().as_mut() {
+            open.insert(id, sender);
+        }
         incoming
     }
 
-    fn forget(&self, id: u64) {
-        self.open().as_mut().and_then(|open| open.remove(&id));
+    fn unregister(&self, id: u64) {
+        if let Some(open) = self.connections().as_mut() {
+            open.remove(&id);
+        }
     }
 
     /// If the pipe is broken, `receive` notices it and ends all connections.
@@ -87,7 +91,8 @@ impl Relay {
         let _ = write_frame(&mut *self.output.lock().unwrap_or_else(PoisonError::into_inner), &frame);
     }
 
-    fn join(&self, id: u64, stream: Option<TcpStream>, incoming: Receiver<Vec<u8>>) {
+    /// Copies data between `stream` and the other end until either closes, and then reports the connection as closed.
+    fn copy_both_ways(&self, id: u64, stream: Option<TcpStream>, incoming: Receiver<Vec<u8>>) {
         thread::scope(|scope| {
             if let Some(mut stream) = stream.as_ref() {
                 let _ = stream.set_nodelay(true);
@@ -100,7 +105,7 @@ impl Relay {
                     self.send(DATA, id, chunk.get(..length).unwrap_or_default());
                 }
             }
-            self.forget(id);
+            self.unregister(id);
             self.send(DATA, id, &[]);
         });
     }

@@ -1,4 +1,6 @@
-//! The helper's answers to the requests in `request.rs`.
+//! The helper's answers to the requests in `request.rs`, whose header explains the fence and generations.
+//!
+//! The names of variants and fields are serialized, so some keep the terms of earlier releases (docs/manual/glossary.md).
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -20,6 +22,7 @@ use crate::{
 pub enum Reply {
     Hello {
         version: u32,
+        /// The helper's version of Belay.
         helper: String,
         boot_id: String,
         uid: u32,
@@ -46,8 +49,10 @@ pub enum Reply {
         answer: String,
     },
     Dns {
+        /// The number of DNS queries.
         asked: u64,
         failed: u64,
+        /// The DNS downtime.
         away: belay_facts::Span,
     },
     KnownErrors {
@@ -58,13 +63,17 @@ pub enum Reply {
     Connected {
         why: Vec<String>,
     },
+    /// The state of a run according to the node's own journal.
     Remembered {
+        /// Whether the run is unfinished.
         open: bool,
         generation: u64,
+        /// Whether the decision to roll back is recorded.
         turned: bool,
         /// The rollback mode that the coordinator last specified.
         #[serde(default)]
         class: RollbackMode,
+        /// The number of records in the journal.
         records: u64,
         last: String,
         ended: Option<String>,
@@ -94,6 +103,7 @@ pub enum Reply {
     Approved(Option<String>),
     Facts(Box<Facts>),
     Backup(BackupListing),
+    /// The end of a transfer, with its size.
     Read {
         bytes: u64,
     },
@@ -124,6 +134,7 @@ pub enum Reply {
         #[serde(default)]
         waited: belay_facts::Span,
     },
+    /// An acknowledgement without data.
     Noted,
     /// The step was done, or its effect was already there.
     Done {
@@ -194,7 +205,7 @@ pub struct Observation {
     pub wall: u64,
 }
 
-/// A run that has not ended on the node.
+/// An unfinished run on the node, and the coordinator that holds its lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Held {

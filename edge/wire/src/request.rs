@@ -1,4 +1,10 @@
-//! What a coordinator can ask of a helper.
+//! What a coordinator (the Belay process) can ask of the helper on a node.
+//!
+//! Each node has a *fence*: a lock file that names the run that may change the node, and its *generation*. A coordinator that takes over
+//! a run uses a higher generation, so the helper can refuse the requests of the previous one. The coordinator also renews a *lease*; if
+//! that expires, the node's rollback watchdog takes over.
+//!
+//! The names of variants and fields are serialized, so some keep the terms of earlier releases (docs/manual/glossary.md).
 
 use belay_facts::{Coordinator, CopyKind, Digest, Retention, Span};
 use belay_vitals::DeletedOwners;
@@ -9,7 +15,7 @@ use crate::{HookCall, NodeTarget, Op};
 /// The version of the protocol. Both sides must have the same.
 pub const HELLO_VERSION: u32 = 2;
 
-/// One request. A request that only reads carries no generation; a [`Mutation`] does.
+/// One request. Only a [`Mutation`] and `Renew` carry a generation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(clippy::large_enum_variant, reason = "one request is in flight at a time, and it is never stored")]
@@ -21,7 +27,7 @@ pub enum Request {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         by: Option<Coordinator>,
     },
-    /// Asks which run is open on this node, and who holds it. Answer: `Reply::Held`.
+    /// Asks which run is unfinished on this node, and which coordinator has locked it. Answer: `Reply::Held`.
     Held,
     /// Asks for the node's own journal of a run, as it is on disk. Answer: `Reply::Journal`.
     Journal { run: String },
@@ -29,7 +35,7 @@ pub enum Request {
     Audit { run: String },
     /// Asks whether the node lets a run stage a binary. Answer: `Reply::Approved`.
     Approve(Approve),
-    /// Answer: `Reply::Hook`.
+    /// Starts a user's hook, or asks for its state. Answer: `Reply::Hook`.
     Hook(Box<HookCall>),
     /// Makes the node query its API for the facts of the cluster, so that a planner needs no credentials. Answer: `Reply::Facts`.
     ClusterFacts,
@@ -76,7 +82,13 @@ pub enum Request {
     Load,
     /// Sends the node the Prometheus metrics of a finished run that only the coordinator knows: the API downtime and the number of
     /// regressions. Answer: `Reply::Noted`.
-    Tell { run: String, api_gap: Option<Span>, worse: Option<u64> },
+    Tell {
+        run: String,
+        /// The API downtime.
+        api_gap: Option<Span>,
+        /// The number of regressions.
+        worse: Option<u64>,
+    },
     /// Renews the lease while the coordinator is only waiting. Every other request renews it too, once the channel has locked the node
     /// with this request or with a mutation. Answer: `Reply::Noted`, or a fault if another coordinator has taken over the node.
     Renew { run: String, generation: u64 },
@@ -87,7 +99,7 @@ pub enum Request {
     /// Asks for one file of that backup. The helper sends it as `Frame::Bytes`, terminated by an empty frame. Answer, after these
     /// frames: `Reply::Read`.
     ReadBackup { run: String, name: String },
-    /// Asks for the earlier states of the server that this node still has. Answer: `Reply::Restorables`.
+    /// Asks for the earlier states of the server (backups and rollback copies) on this node. Answer: `Reply::Restorables`.
     Restorables,
     /// Asks for a description of one of these states. Answer: `Reply::Earlier`.
     Earlier { what: CopyKind, run: String },
@@ -119,7 +131,7 @@ pub enum Request {
     Userland,
     /// Asks for the configuration of this node as a text without secrets. Answer: `Reply::ConfigExport`.
     ConfigExport,
-    /// Abandons an unfinished run. With `look`, only reports what that would mean. Answer: `Reply::Abandonment`.
+    /// Abandons an unfinished run. `look` makes it a dry run, which only reports the effects. Answer: `Reply::Abandonment`.
     Abandon { run: String, look: bool },
     /// Asks what earlier runs left on the node that may be removed. Answer: `Reply::Leftovers`. Without `retention`, the node applies
     /// the retention that it last received.
@@ -158,6 +170,7 @@ pub struct Approve {
 #[serde(rename_all = "kebab-case")]
 pub struct Mutation {
     pub run: String,
+    /// Rises each time that a coordinator takes over the run.
     pub generation: u64,
     /// How often this coordinator had to reopen its channel. The helper refuses what arrives late from an earlier
     /// channel.
@@ -165,9 +178,11 @@ pub struct Mutation {
     pub channel: u32,
     /// The step's id in the plan, such as `n1.swap`. The node journals it too.
     pub step: String,
+    /// Whether to execute the step or only probe it.
     pub way: StepMode,
     pub target: NodeTarget,
     pub deadline: Span,
+    /// The operation, with its parameters.
     pub op: Op,
 }
 

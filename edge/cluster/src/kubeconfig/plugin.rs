@@ -19,10 +19,10 @@ use super::{KubeconfigError, Reader};
 use crate::Login;
 
 /// Without a terminal, nobody can complete a login for which the plugin waits.
-const UNATTENDED: Duration = Duration::from_secs(10);
-const ATTENDED: Duration = Duration::from_secs(600);
+const TIMEOUT_WITHOUT_TERMINAL: Duration = Duration::from_secs(10);
+const TIMEOUT_WITH_TERMINAL: Duration = Duration::from_secs(600);
 const MAX_OUTPUT: u64 = 1024 * 1024;
-const LOG_IN: &str = "log in again, and verify it: kubectl --kubeconfig FILE auth whoami";
+const LOGIN_HINT: &str = "log in again, and verify it: kubectl --kubeconfig FILE auth whoami";
 
 #[derive(Deserialize)]
 struct Credential {
@@ -45,9 +45,9 @@ impl Reader<'_> {
         server_ca: &str,
     ) -> Result<Login, KubeconfigError> {
         let name = exec.command.as_deref().unwrap_or_default();
-        let fail = |why: String| self.error(format!("its credential plugin `{name}` {why}"), LOG_IN);
-        let is_attended = std::io::stdin().is_terminal();
-        let interactive = is_attended && exec.interactive_mode != Some(ExecInteractiveMode::Never);
+        let fail = |why: String| self.error(format!("its credential plugin `{name}` {why}"), LOGIN_HINT);
+        let has_terminal = std::io::stdin().is_terminal();
+        let interactive = has_terminal && exec.interactive_mode != Some(ExecInteractiveMode::Never);
         let cluster = exec.provide_cluster_info.then(|| {
             let extensions = cluster.extensions.iter().flatten();
             let config =
@@ -68,7 +68,9 @@ impl Reader<'_> {
         let environment = exec.env.iter().flatten().filter_map(|one| Some((one.get("name")?, one.get("value")?)));
         command.args(exec.args.iter().flatten()).envs(environment).env("KUBERNETES_EXEC_INFO", info.to_string());
         command.stdin(if interactive { Stdio::inherit() } else { Stdio::null() }).stdout(Stdio::piped());
-        let output = output_within(command, if is_attended { ATTENDED } else { UNATTENDED }).map_err(fail)?;
+        let output =
+            output_within(command, if has_terminal { TIMEOUT_WITH_TERMINAL } else { TIMEOUT_WITHOUT_TERMINAL })
+                .map_err(fail)?;
 
         // The parser's message may quote a token.
         let credential = serde_json::from_slice::<Credential>(&output);

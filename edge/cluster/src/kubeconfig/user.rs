@@ -4,7 +4,7 @@ use belay_facts::Secret;
 use kube::config::{AuthInfo, Cluster};
 use secrecy::ExposeSecret as _;
 
-use super::{KubeconfigError, MAKE, Reader};
+use super::{KubeconfigError, RECREATE_HINT, Reader};
 use crate::{Login, tls};
 
 pub(super) fn has_certificate(user: &AuthInfo) -> bool {
@@ -35,7 +35,7 @@ impl Reader<'_> {
         let mut logins = Vec::from_iter(self.certificate(user)?);
         logins.extend(self.token(user)?.or_else(|| password(user)));
         if logins.is_empty() {
-            let neither = || self.error("its user has neither a token nor a client certificate", MAKE);
+            let neither = || self.error("its user has neither a token nor a client certificate", RECREATE_HINT);
             logins.push(self.run_plugin(user.exec.as_ref().ok_or_else(neither)?, cluster, server_ca)?);
         }
         for login in &logins {
@@ -44,7 +44,7 @@ impl Reader<'_> {
                     tls::identity(certificate, key).map_err(|error| self.credentials_error(error))?;
                 }
                 Login::Token(token) if !token.expose().bytes().all(|byte| byte.is_ascii_graphic()) => {
-                    return Err(self.error("its token has characters that are not allowed in a token", MAKE));
+                    return Err(self.error("its token has characters that are not allowed in a token", RECREATE_HINT));
                 }
                 Login::Token(_) | Login::Password { .. } => {}
             }
@@ -69,15 +69,15 @@ impl Reader<'_> {
         };
         let key_data = user.client_key_data.as_ref().map(|it| it.expose_secret());
         let key = self.pem("client-key-data", key_data, user.client_key.as_deref())?;
-        let key = key.ok_or_else(|| self.error("its user has a client certificate, but no key", MAKE))?;
+        let key = key.ok_or_else(|| self.error("its user has a client certificate, but no key", RECREATE_HINT))?;
         Ok(Some(Login::Certificate { certificate, key: Secret::new(key) }))
     }
 
     /// The token file takes precedence if it can be read, because it may have been renewed.
     fn token(&self, user: &AuthInfo) -> Result<Option<Login>, KubeconfigError> {
-        let written = user.token.as_ref().map(|token| token.expose_secret()).filter(|token| !token.is_empty());
+        let inline_token = user.token.as_ref().map(|token| token.expose_secret()).filter(|token| !token.is_empty());
         let file = user.token_file.as_deref().filter(|file| !file.is_empty());
-        let token = match (file.map(|file| self.read_file(&self.relative_path(file))), written) {
+        let token = match (file.map(|file| self.read_file(&self.relative_path(file))), inline_token) {
             (Some(Ok(token)), _) => token,
             (_, Some(token)) => token.to_owned(),
             (Some(Err(error)), None) => return Err(error),

@@ -3,6 +3,7 @@
 use k8s_openapi::api::core::v1::{Node, NodeSelector, NodeSelectorRequirement, PersistentVolume, PodSpec, Taint};
 use kube::ResourceExt as _;
 
+/// Whether the node is ready, and either not cordoned or its cordon is tolerated.
 pub(super) fn is_open(node: &Node, spec: &PodSpec) -> bool {
     let mut conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let is_cordoned = node.spec.as_ref().and_then(|it| it.unschedulable).unwrap_or(false);
@@ -16,7 +17,8 @@ pub(super) fn tolerates_cordon(spec: &PodSpec) -> bool {
     )
 }
 
-/// The scheduler would move a pod away from a `hostPath` volume without node affinity, but the pod would find an empty directory.
+/// Whether a pod on this node can use the volume. The scheduler would move a pod away from a `hostPath` volume without node
+/// affinity, but the pod would find an empty directory.
 pub(super) fn reaches(node: &Node, volume: &PersistentVolume) -> bool {
     volume.spec.as_ref().is_none_or(|spec| match spec.node_affinity.as_ref().and_then(|it| it.required.as_ref()) {
         Some(required) => matches(node, required),
@@ -41,24 +43,26 @@ pub(super) fn is_tolerated(node: &Node, spec: &PodSpec) -> bool {
 }
 
 pub(crate) fn tolerates(spec: &PodSpec, taint: &Taint) -> bool {
-    let fits = |wanted: &Option<String>, found: &str| wanted.as_deref().is_none_or(|it| it.is_empty() || it == found);
+    let is_empty_or_equal =
+        |wanted: &Option<String>, found: &str| wanted.as_deref().is_none_or(|it| it.is_empty() || it == found);
     spec.tolerations.iter().flatten().any(|it| {
         let has_value = it.operator.as_deref() == Some("Exists")
             || it.value.as_deref().unwrap_or_default() == taint.value.as_deref().unwrap_or_default();
-        fits(&it.key, &taint.key) && fits(&it.effect, &taint.effect) && has_value
+        is_empty_or_equal(&it.key, &taint.key) && is_empty_or_equal(&it.effect, &taint.effect) && has_value
     })
 }
 
 /// All requirements of at least one term must match. An empty term matches no node.
 fn matches(node: &Node, selector: &NodeSelector) -> bool {
     selector.node_selector_terms.iter().any(|term| {
-        let of_labels = term.match_expressions.iter().flatten().map(|it| holds(it, node.labels().get(&it.key)));
-        let of_name = term.match_fields.iter().flatten().map(|it| holds(it, node.metadata.name.as_ref()));
+        let of_labels =
+            term.match_expressions.iter().flatten().map(|it| meets_requirement(it, node.labels().get(&it.key)));
+        let of_name = term.match_fields.iter().flatten().map(|it| meets_requirement(it, node.metadata.name.as_ref()));
         of_labels.chain(of_name).reduce(|a, b| a && b).unwrap_or(false)
     })
 }
 
-fn holds(requirement: &NodeSelectorRequirement, value: Option<&String>) -> bool {
+fn meets_requirement(requirement: &NodeSelectorRequirement, value: Option<&String>) -> bool {
     let values = requirement.values.as_deref().unwrap_or_default();
     let number = |text: Option<&String>| text?.parse::<i64>().ok();
     match requirement.operator.as_str() {

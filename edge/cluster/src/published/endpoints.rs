@@ -63,18 +63,18 @@ pub(super) fn endpoints(services: &[Service], routes: &Routes) -> Vec<IngressEnd
             })
         }));
     }
-    let (mut outside, mut inside): (Vec<IngressEndpoint>, Vec<IngressEndpoint>) =
+    let (mut external, mut internal): (Vec<IngressEndpoint>, Vec<IngressEndpoint>) =
         endpoints.into_iter().partition(|endpoint| !matches!(endpoint.exposure, Exposure::Inside(_)));
-    inside.retain(|endpoint| endpoint.is_controller);
-    let has_places = !(routes.ingresses.is_empty() && routes.of_traefik.is_empty() && routes.http_routes.is_empty());
-    if has_places && !outside.iter().any(|endpoint| endpoint.is_controller) {
-        if inside.is_empty() {
+    internal.retain(|endpoint| endpoint.is_controller);
+    let has_routes = !routes.ingresses.is_empty() || !routes.of_traefik.is_empty() || !routes.http_routes.is_empty();
+    if has_routes && !external.iter().any(|endpoint| endpoint.is_controller) {
+        if internal.is_empty() {
             // Belay does not recognize the controller's name, so any endpoint may belong to it.
-            outside.iter_mut().for_each(|endpoint| endpoint.is_controller = true);
+            external.iter_mut().for_each(|endpoint| endpoint.is_controller = true);
         }
-        outside.append(&mut inside);
+        external.append(&mut internal);
     }
-    outside
+    external
 }
 
 pub(crate) fn has_name_of_controller(service: &Service, spec: &ServiceSpec) -> bool {
@@ -82,21 +82,28 @@ pub(crate) fn has_name_of_controller(service: &Service, spec: &ServiceSpec) -> b
     let names = [service.metadata.name.as_ref(), labels.get("app.kubernetes.io/name")];
     // Many applications have an `api-gateway` of their own inside the cluster.
     let is_inside = spec.type_.as_deref() == Some("ClusterIP");
-    let fits =
+    let is_controller_word =
         |word: &str| CONTROLLERS.contains(&word) && !(is_inside && word == "gateway") || word == "ingressgateway";
     labels.contains_key("gateway.networking.k8s.io/gateway-name")
-        || names.into_iter().flatten().flat_map(|name| name.split('-')).any(fits)
+        || names.into_iter().flatten().flat_map(|name| name.split('-')).any(is_controller_word)
 }
 
 /// Whether an Ingress names the address of this Service as its own. Services may share an address, but not its ports 80
 /// and 443.
 fn serves_an_ingress(service: &Service, spec: &ServiceSpec, routes: &Routes) -> bool {
-    let own = service.status.iter().filter_map(|status| status.load_balancer.as_ref()?.ingress.as_ref()).flatten();
-    let own: BTreeSet<&String> = own.filter_map(|one| one.ip.as_ref().or(one.hostname.as_ref())).collect();
-    let named = routes.ingresses.iter().filter_map(|it| it.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref());
-    let has_usual_port = !own.is_empty() && spec.ports.iter().flatten().any(|port| [80, 443].contains(&port.port));
+    let service_addresses =
+        service.status.iter().filter_map(|status| status.load_balancer.as_ref()?.ingress.as_ref()).flatten();
+    let service_addresses: BTreeSet<&String> =
+        service_addresses.filter_map(|one| one.ip.as_ref().or(one.hostname.as_ref())).collect();
+    let ingress_statuses =
+        routes.ingresses.iter().filter_map(|it| it.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref());
+    let has_usual_port =
+        !service_addresses.is_empty() && spec.ports.iter().flatten().any(|port| [80, 443].contains(&port.port));
     has_usual_port
-        && named.flatten().filter_map(|one| one.ip.as_ref().or(one.hostname.as_ref())).any(|it| own.contains(it))
+        && ingress_statuses
+            .flatten()
+            .filter_map(|one| one.ip.as_ref().or(one.hostname.as_ref()))
+            .any(|it| service_addresses.contains(it))
 }
 
 fn is_web(port: &ServicePort) -> bool {
@@ -111,13 +118,14 @@ fn is_web(port: &ServicePort) -> bool {
 fn exposure(service: &Service, spec: &ServiceSpec, port: &ServicePort) -> Option<(Exposure, i32)> {
     let balancer = service.status.as_ref().and_then(|status| status.load_balancer.as_ref()?.ingress.as_ref());
     let balancer = || balancer.into_iter().flatten();
-    let outer = balancer().filter_map(|one| one.ip.as_ref()).chain(spec.external_ips.iter().flatten());
-    let outer: Vec<IpAddr> = outer.filter_map(|address| address.parse().ok()).collect();
-    let inner: Vec<IpAddr> = spec.cluster_ips.iter().flatten().filter_map(|address| address.parse().ok()).collect();
+    let external_ips = balancer().filter_map(|one| one.ip.as_ref()).chain(spec.external_ips.iter().flatten());
+    let external_ips: Vec<IpAddr> = external_ips.filter_map(|address| address.parse().ok()).collect();
+    let cluster_ips: Vec<IpAddr> =
+        spec.cluster_ips.iter().flatten().filter_map(|address| address.parse().ok()).collect();
     match (balancer().find_map(|one| one.hostname.clone()), port.node_port) {
-        _ if !outer.is_empty() => Some((Exposure::Addresses(outer), port.port)),
+        _ if !external_ips.is_empty() => Some((Exposure::Addresses(external_ips), port.port)),
         (Some(name), _) => Some((Exposure::Named(name), port.port)),
         (None, Some(number)) => Some((Exposure::EveryNode, number)),
-        (None, None) => (!inner.is_empty()).then_some((Exposure::Inside(inner), port.port)),
+        (None, None) => (!cluster_ips.is_empty()).then_some((Exposure::Inside(cluster_ips), port.port)),
     }
 }

@@ -56,10 +56,14 @@ impl Routes {
             objects.backends.extend(backends);
         };
         for ingress in &self.ingresses {
-            places_of_ingress(ingress).into_iter().for_each(|it| add(name_of("Ingress", ingress), it));
+            for place in places_of_ingress(ingress) {
+                add(name_of("Ingress", ingress), place);
+            }
         }
         for route in &self.http_routes {
-            self.places_of_http_route(route).into_iter().for_each(|it| add(name_of("HTTPRoute", route), it));
+            for place in self.places_of_http_route(route) {
+                add(name_of("HTTPRoute", route), place);
+            }
         }
         let mut patterns = BTreeSet::new();
         for route in &self.of_traefik {
@@ -138,9 +142,13 @@ fn places_of_ingress(ingress: &Ingress) -> Vec<(Place, Vec<String>)> {
 
 /// The Services in this list of a rule.
 fn backends(route: &DynamicObject, rule: &Value, list: &str) -> Vec<String> {
-    let own = route.namespace().unwrap_or_default();
+    let route_namespace = route.namespace().unwrap_or_default();
     let name = |it: &Value| {
-        object_name("Service", it.get("namespace").and_then(Value::as_str).unwrap_or(&own), text(it, "/name"))
+        object_name(
+            "Service",
+            it.get("namespace").and_then(Value::as_str).unwrap_or(&route_namespace),
+            text(it, "/name"),
+        )
     };
     items(rule, list).map(name).collect()
 }

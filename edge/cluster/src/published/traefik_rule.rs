@@ -21,8 +21,11 @@ pub(super) fn alternatives(rule: &str) -> Vec<Alternative<'_>> {
 struct Reader<'a>(&'a str);
 
 impl<'a> Reader<'a> {
+    /// Consumes `sign` if it comes next, and returns whether it did.
     fn take(&mut self, sign: &str) -> bool {
-        self.0.trim_start().strip_prefix(sign).map(|rest| self.0 = rest).is_some()
+        let Some(rest) = self.0.trim_start().strip_prefix(sign) else { return false };
+        self.0 = rest;
+        true
     }
 
     /// Reads `a || b`.

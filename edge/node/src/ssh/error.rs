@@ -1,3 +1,5 @@
+//! The errors of SSH logins, with a hint for each. `to` is the destination, and `says` the message of OpenSSH or of the node.
+
 use std::io;
 
 use belay_facts::{Destination, ErrorCode};

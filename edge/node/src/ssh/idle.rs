@@ -8,39 +8,39 @@ use std::time::{Duration, Instant};
 
 use belay_facts::Destination;
 
-use super::{IDLE, Ssh, keep_open};
+use super::{IDLE_SECONDS, Ssh, keep_open};
 
 /// How long an idle login may take to respond before Belay logs in again.
-const ANSWER: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-static KEPT: Mutex<Vec<(Instant, Ssh)>> = Mutex::new(Vec::new());
+static IDLE_LOGINS: Mutex<Vec<(Instant, Ssh)>> = Mutex::new(Vec::new());
 
 /// The idle logins, except those whose master process has timed out.
-fn kept() -> MutexGuard<'static, Vec<(Instant, Ssh)>> {
-    let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
-    kept.retain(|(since, _)| since.elapsed().as_secs() < IDLE as u64);
-    kept
+fn idle_logins() -> MutexGuard<'static, Vec<(Instant, Ssh)>> {
+    let mut logins = IDLE_LOGINS.lock().unwrap_or_else(PoisonError::into_inner);
+    logins.retain(|(since, _)| since.elapsed().as_secs() < IDLE_SECONDS as u64);
+    logins
 }
 
 impl Ssh {
     /// Call this only for a link without a pending request, so that none of its data is still in transit to the node.
     pub(crate) fn keep_for_next_link(&self) {
-        kept().push((Instant::now(), self.clone()));
+        idle_logins().push((Instant::now(), self.clone()));
     }
 
     /// Takes an idle login from an earlier link, if the node still answers through it.
-    pub(super) async fn take_kept(to: &Destination) -> Option<Self> {
+    pub(super) async fn take_idle_login(to: &Destination) -> Option<Self> {
         let (_, mut ssh) = {
-            let mut kept = kept();
-            let place = kept.iter().rposition(|(_, ssh)| ssh.to == *to && !ssh.has_lost_relay())?;
-            kept.remove(place)
+            let mut logins = idle_logins();
+            let index = logins.iter().rposition(|(_, ssh)| ssh.to == *to && !ssh.has_lost_relay())?;
+            logins.remove(index)
         };
         ssh.keep_open = keep_open(&ssh.session);
-        ssh.run("true", &[], None, ANSWER).await.is_ok_and(|output| output.code == 0).then_some(ssh)
+        ssh.run("true", &[], None, RESPONSE_TIMEOUT).await.is_ok_and(|output| output.code == 0).then_some(ssh)
     }
 }
 
 /// Closes the idle logins and removes their sockets. Call this before the process exits.
 pub fn end_idle_logins() {
-    kept().clear();
+    idle_logins().clear();
 }

@@ -1,4 +1,5 @@
-//! Separates the output of Belay's commands from what the login itself prints, such as a `.bashrc` or a forced command.
+//! Separates the output of Belay's commands from what the login itself prints, such as a `.bashrc` or a forced command. Each
+//! command first prints a fixed line, the *marker*.
 
 use std::io::{self, Read};
 
@@ -15,7 +16,7 @@ pub(super) fn marked(script: &str) -> String {
 
 /// The output after the marker. `None` if the script did not run.
 pub(super) fn after_marker(output: &str) -> Option<&str> {
-    output.split_once(MARKER).map(|(_, own)| own)
+    output.split_once(MARKER).map(|(_, rest)| rest)
 }
 
 fn is_complete(skipped: &[u8]) -> io::Result<bool> {

@@ -11,7 +11,7 @@ use belay_wire::Relay;
 use openssh::{Child, Session, Stdio};
 
 use super::marker::skip_to_marker_blocking;
-use super::{ASK, Ssh};
+use super::{COMMAND_TIMEOUT, Ssh};
 
 pub(super) struct RelayedPorts {
     relay: Arc<Relay>,
@@ -29,20 +29,21 @@ impl Ssh {
         }
         let ((input, stdin), (mut output, stdout)) = (UnixStream::pair().ok()?, UnixStream::pair().ok()?);
         let [stdin, stdout] = [stdin, stdout].map(|end| Stdio::from(OwnedFd::from(end)));
-        let child = tokio::time::timeout(ASK, self.run_helper("relay", stdin, stdout)).await.ok()?.ok()?;
-        let (output, trial) = in_a_thread(move || {
+        let child = tokio::time::timeout(COMMAND_TIMEOUT, self.run_helper("relay", stdin, stdout)).await.ok()?.ok()?;
+        // The helper first sends the number of a port on which it listens for the trial.
+        let (output, trial_port) = in_a_thread(move || {
             let mut port = [0; 2];
-            output.set_read_timeout(Some(ASK))?;
+            output.set_read_timeout(Some(COMMAND_TIMEOUT))?;
             skip_to_marker_blocking(&mut output)?;
             output.read_exact(&mut port)?;
             output.set_read_timeout(None)?;
             Ok((output, u16::from_be_bytes(port)))
         })
         .await?;
-        let here = self.forward(&format!("127.0.0.1:{trial}")).await.ok()?;
+        let local_port = self.forward(&format!("127.0.0.1:{trial_port}")).await.ok()?;
         let answer = in_a_thread(move || {
-            let mut trial = TcpStream::connect((Ipv4Addr::LOCALHOST, here))?;
-            trial.set_read_timeout(Some(ASK))?;
+            let mut trial = TcpStream::connect((Ipv4Addr::LOCALHOST, local_port))?;
+            trial.set_read_timeout(Some(COMMAND_TIMEOUT))?;
             trial.read_exact(&mut [0])
         });
         if answer.await.is_some() {

@@ -4,7 +4,7 @@ use std::time::Duration;
 use tokio::process::Command;
 
 /// How long `ssh -G` may take. It opens no connection, but the configuration can make it run a command.
-const ASK: Duration = Duration::from_secs(10);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The settings that OpenSSH resolves for a host from its configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub async fn ssh_settings(host: &str, config: Option<&str>) -> Option<SshSetting
         command.args(["-F", config]);
     }
     command.args(["-G", "--", host]).stdin(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
-    let output = tokio::time::timeout(ASK, command.output()).await.ok()?.ok()?;
+    let output = tokio::time::timeout(COMMAND_TIMEOUT, command.output()).await.ok()?.ok()?;
     output.status.success().then(|| read_settings(&String::from_utf8_lossy(&output.stdout)))?
 }
 
