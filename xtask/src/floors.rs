@@ -123,7 +123,7 @@ const HOUSES: [House; 5] = [
 
 /// What the command line must not name, because only `belay-operations` plans and begins runs.
 const NOT_IN_CLI: [&str; 7] =
-    ["Runner", "plan_cluster", "backup_plan", "rehearsal_plan", "restore_plan", "GoingBack", "decide"];
+    ["Runner", "plan_cluster", "backup_plan", "rehearsal_plan", "restore_plan", "RollbackPlanner", "decide"];
 
 /// Files that may use everything: they are the door of the crate, or are not in the product.
 const ENTRY_FILES: [&str; 5] = ["lib", "main", "tests", "fuzzing", "story"];

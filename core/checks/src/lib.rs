@@ -20,7 +20,7 @@ mod tables;
 
 pub use apis::api_user::{ApiFate, ApiSource, ApiUser};
 pub use apis::api_users::{EndingKind, api_users, ending_kinds};
-pub use check::advisories::{advisories_seen, advisory_balance};
+pub use check::advisories::{advisory_balance, advisory_balance_after_run};
 pub use check::ask_rules::{VersionChange, check, check_for};
 pub use check::baseline::{Baseline, BaselineError};
 pub use check::download::{DROPS_ACCESS_LIMIT, findings_before_download};
@@ -32,7 +32,7 @@ pub use config::fix::{ConfigEdit, ConfigFix, DropIn, NeedsYou, Reason, config_fi
 pub use config::patch::{PatchError, config_patch};
 pub use findings::accepted::{Acceptance, AcceptedRisks};
 pub use findings::error::KnowledgeError;
-pub use findings::finding::{Finding, Severity, Verdict, blocks, only_lack_facts, reaches_limit, worst};
+pub use findings::finding::{Finding, Severity, Verdict, blocked_only_by_missing_facts, blocks, reaches_limit, worst};
 pub use knowledge::age::{Age, Aged};
 pub use knowledge::bundle::Bundle;
 pub use knowledge::clash::Clash;
@@ -54,7 +54,7 @@ pub use releases::survey::{Channel, MinorLine, Support, Survey};
 pub use releases::wanted::Wanted;
 pub use rules::object_condition::ObjectCondition;
 pub use rules::rule::{Operation, Rule, Scope};
-pub use schedule::{Candidate, Decision, Freeze, Obstacle, PASS_PERIOD, Schedule, Window};
+pub use schedule::{Candidate, Decision, Freeze, Obstacle, RECONCILIATION_INTERVAL, Schedule, Window};
 pub use software::installed::{InstalledAddOn, InstalledSoftware};
 pub use software::kube_version::KubeVersionRange;
 pub use tables::changed::ChangedFlags;

@@ -15,7 +15,7 @@ pub use window::Window;
 
 const PASS_MINUTES: u8 = 15;
 /// `belay.timer` starts a reconciliation every quarter of an hour.
-pub const PASS_PERIOD: Span = Span::seconds(PASS_MINUTES as u64 * 60);
+pub const RECONCILIATION_INTERVAL: Span = Span::seconds(PASS_MINUTES as u64 * 60);
 /// The minimum time between the starts of two hops or attempts, if there is no maintenance window.
 const MIN_TIME_BETWEEN_RUNS: Span = Span::seconds(24 * 60 * 60);
 

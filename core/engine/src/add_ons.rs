@@ -85,7 +85,12 @@ impl AddOnGate {
         let is_late = now.saturating_sub(*self.waits_since.get_or_insert(now)) >= UPDATE_START_TIMEOUT;
         let charts_may_fail = planned.is_some_and(|add_ons| add_ons.charts_may_fail);
         let may_stay = |name: &str| expected.lets_stay(name) || charts_may_fail && name == AddOn::TRAEFIK.name;
-        judge_missing(&find_missing(reading, planned, expected.goes_back), may_stay, reading.is_last_server, is_late)
+        judge_missing(
+            &find_missing(reading, planned, expected.is_rolling_back),
+            may_stay,
+            reading.is_last_server,
+            is_late,
+        )
     }
 }
 

@@ -3,7 +3,7 @@
 //! Each node has its own [`RunState`] and its own loop, as if it were the only node. This module only decides when a node must wait for
 //! others: all nodes are prepared before the first one is stopped, and no further node starts after one has rolled back.
 //!
-//! After its preparation, a node needs one of the `at_once` concurrency slots of its group to stop K3s. [`RunState::turn`] is unrelated
+//! After its preparation, a node needs one of the `at_once` concurrency slots of its group to stop K3s. [`RunState::rollback_decision`] is unrelated
 //! to that order: it is the node's decision to roll back.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,7 +59,11 @@ pub fn permit(plan: &Plan, states: &NodeStates, node: &str) -> Permit {
         return Permit::Go;
     }
     if let Some(why) = find_reason_to_halt(plan, states) {
-        return if node_plan.can_go_back_from(state.reached(node_plan)) { Permit::GoBack { why } } else { Permit::Go };
+        return if node_plan.can_roll_back_from(state.reached(node_plan)) {
+            Permit::GoBack { why }
+        } else {
+            Permit::Go
+        };
     }
     if node_plan.is_restored_together() && has_stopped_k3s(node_plan, state) {
         return permit_of_stopped_server(plan, states, node_plan);
@@ -163,7 +167,7 @@ fn must_wait_to_stage(plan: &Plan, states: &NodeStates, node_plan: &NodePlan) ->
 /// Whether the agent before this node runs its new version, so that this node is upgraded soon. A preceding server does not count: its
 /// rollback would report what this node has written in the meantime as lost.
 #[must_use]
-pub fn is_turn_near(plan: &Plan, states: &NodeStates, node: &str) -> bool {
+pub fn is_upgraded_soon(plan: &Plan, states: &NodeStates, node: &str) -> bool {
     let Some(previous) = previous_node(plan, node) else { return false };
     let has_started = |state: &RunState| state.is_done(&format!("{}.{}", previous.node(), StepKind::Start));
     !is_server(previous) && states.get(previous.node()).is_some_and(has_started)
@@ -242,7 +246,7 @@ impl RollbackSlots {
             states.get(*name).is_some_and(|state| {
                 // The health checks of a rollback may need a pod on the node that is waiting, so the slot is free once K3s has started.
                 let has_released_slot = state.end().is_some()
-                    || state.turn().is_some_and(|(reached, _)| *reached == Reached::Prepared)
+                    || state.rollback_decision().is_some_and(|(reached, _)| *reached == Reached::Prepared)
                     || state.is_done(&format!("{name}.back.{}", StepKind::Start));
                 state.has_left_preparation(name) && !has_released_slot && self.has_slot(name, state)
             })
@@ -329,7 +333,7 @@ pub fn end_of_all(ends: impl Iterator<Item = Option<EndState>>) -> Option<Cluste
 /// Why no other node may start after this one: it rolled back, or it did not get the new version.
 fn halt_caused_by(plan: &NodePlan, state: &RunState) -> Option<Halt> {
     let node = plan.node();
-    let (summary, cause) = match (state.end(), state.turn()) {
+    let (summary, cause) = match (state.end(), state.rollback_decision()) {
         (Some(EndState::Committed), _) | (None, None) => return None,
         (None | Some(EndState::Unchanged), Some((_, cause))) if plan.goal == Goal::Reboot => {
             (format!("{node} was not rebooted"), Some(cause))
@@ -350,12 +354,12 @@ fn is_prepared(plan: &NodePlan, state: &RunState) -> bool {
 
 /// Whether the node has decided to roll back. This stays true after the rollback has ended.
 const fn is_rolling_back(state: &RunState) -> bool {
-    state.turn().is_some()
+    state.rollback_decision().is_some()
 }
 
 /// Whether the node rolls back because one of its steps failed, and not because of a request or another node.
 fn has_failed_step(state: &RunState) -> bool {
-    state.turn().is_some_and(|(_, cause)| cause.step.is_some())
+    state.rollback_decision().is_some_and(|(_, cause)| cause.step.is_some())
 }
 
 fn has_committed(states: &NodeStates, node: &str) -> bool {

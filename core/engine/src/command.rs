@@ -1,6 +1,6 @@
 use belay_plan::{Reached, Step};
 
-use crate::{EndState, TurnCause};
+use crate::{EndState, RollbackCause};
 
 /// What the run needs next. The engine alone decides this.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -11,7 +11,7 @@ pub enum Command {
     /// coordinator was killed during the step.
     Probe { step: Step },
     /// Tell the node that the run is rolling back, then journal that decision.
-    Turn { reached: Reached, cause: TurnCause },
+    Turn { reached: Reached, cause: RollbackCause },
     /// Do nothing more, because the node's watchdog or another coordinator has taken over the node. A later resume finds out what they
     /// did.
     Leave { why: String },

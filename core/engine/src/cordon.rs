@@ -12,5 +12,5 @@ pub fn drain_to_confirm<'a>(plan: &'a NodePlan, state: &RunState, records: &[Rec
     let is_resumed = records.iter().any(|record| matches!(record.event, Event::Resumed { .. }));
     // If the step's result is unreadable, assume that it left the node cordoned.
     let is_cordoned = state.proof::<Drain>(&drain.node).transpose()?.map_or(true, |proof| proof.leaves_cordon());
-    (is_resumed && state.turn().is_none() && is_cordoned).then_some(drain)
+    (is_resumed && state.rollback_decision().is_none() && is_cordoned).then_some(drain)
 }

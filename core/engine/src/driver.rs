@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use self::adoption::Adoption;
 use crate::cluster::may_wait_before;
-use crate::{Command, EndState, Event, Fault, FaultKind, Halt, ProbeState, RunState, TurnCause};
+use crate::{Command, EndState, Event, Fault, FaultKind, Halt, ProbeState, RollbackCause, RunState};
 
 pub use self::act::{Act, Answer, Circumstances, Finding};
 
@@ -52,10 +52,10 @@ enum Phase {
     Confirm(Step, String),
     /// A rollback starts in this order: notify the node (again, after a reconnection), measure, and journal the measurement. The
     /// decision itself is journalled last.
-    TellTurn(Reached, TurnCause),
-    TellTurnAgain(Reached, TurnCause),
-    MeasureTurn(Reached, TurnCause),
-    RecordTurn(Reached, TurnCause),
+    TellTurn(Reached, RollbackCause),
+    TellTurnAgain(Reached, RollbackCause),
+    MeasureTurn(Reached, RollbackCause),
+    RecordTurn(Reached, RollbackCause),
     CleanUp(EndState, String),
     End(Ending),
     /// The remaining phases belong to a resume, which adopts the steps that the node took on its own.
@@ -99,7 +99,7 @@ impl Driver {
         match (std::mem::take(&mut self.phase), answer) {
             (Phase::Begin(command), _) => self.first_act(plan, command),
             // No step may have an effect without a journalled intent. A rollback is the exception, because the node records it too.
-            (Phase::Intend(..), _) if now.journal_failed && state.turn().is_none() => {
+            (Phase::Intend(..), _) if now.journal_failed && state.rollback_decision().is_none() => {
                 self.next_command(plan, state, now)
             }
             (Phase::Intend(step, attempt), _) => self.enter(Phase::Take(step.clone(), attempt), Act::Take(step)),
@@ -170,8 +170,9 @@ impl Driver {
                 return turn;
             }
             if !std::mem::replace(&mut self.halt_noted, true) && state.end().is_none() {
-                let is_cause_of_rollback =
-                    state.turn().is_some_and(|(_, cause)| cause.step.is_none() && cause.code == halt.code());
+                let is_cause_of_rollback = state
+                    .rollback_decision()
+                    .is_some_and(|(_, cause)| cause.step.is_none() && cause.code == halt.code());
                 if !is_cause_of_rollback {
                     let says =
                         format!("{halt}: Belay first finishes the work in progress, to leave the node in a safe state");
@@ -200,9 +201,9 @@ impl Driver {
 
     /// Starts a rollback, if one is still possible.
     fn roll_back_on_request(&mut self, plan: &NodePlan, state: &RunState, halt: &Halt) -> Option<Act> {
-        match state.ask_back(plan, halt) {
+        match state.request_rollback(plan, halt) {
             Some(Command::Turn { reached, cause }) => {
-                let cause = TurnCause { asked: state.asked(), ..cause };
+                let cause = RollbackCause { asked: state.asked(), ..cause };
                 Some(self.announce(Command::Turn { reached, cause }))
             }
             _ => None,
@@ -285,7 +286,7 @@ impl Driver {
 
     /// Starts the rollback. The node is told before the journal records it, because a node that loses power now must know on its own
     /// that it has to roll back.
-    fn begin_rollback(&mut self, plan: &NodePlan, reached: Reached, cause: TurnCause) -> Act {
+    fn begin_rollback(&mut self, plan: &NodePlan, reached: Reached, cause: RollbackCause) -> Act {
         self.lost_connections = 0;
         // The other servers of a restore rely on the journal, so no node may know of a rollback that is not journalled.
         if reached == Reached::Prepared || plan.is_restored_together() || mutated(Mutant::TurnNotTold) {
@@ -295,14 +296,14 @@ impl Driver {
     }
 
     /// Tells the node that the run is rolling back.
-    fn notify_node_of_rollback(&mut self, plan: &NodePlan, reached: Reached, cause: TurnCause) -> Act {
-        let class = plan.class_from(reached);
+    fn notify_node_of_rollback(&mut self, plan: &NodePlan, reached: Reached, cause: RollbackCause) -> Act {
+        let class = plan.rollback_mode_from(reached);
         let why = cause.why.clone();
         self.enter(Phase::TellTurn(reached, cause), Act::TellTurn { class, why })
     }
 
     /// Handles the result of telling the node about the rollback.
-    fn after_notifying_node(&mut self, reached: Reached, cause: TurnCause, result: Result<(), Fault>) -> Act {
+    fn after_notifying_node(&mut self, reached: Reached, cause: RollbackCause, result: Result<(), Fault>) -> Act {
         match result {
             Ok(()) => self.enter(Phase::MeasureTurn(reached, cause), Act::Measure),
             Err(fault) if fault.kind == FaultKind::Fenced => Act::Journal(Event::Superseded { says: fault.message }),

@@ -4,7 +4,7 @@ use belay_steps::Impact;
 use belay_vitals::Load;
 use serde::{Deserialize, Serialize};
 
-use crate::{EndState, Fault, GateAnswer, NodeProbe, Outage, TurnCause, Unknown};
+use crate::{EndState, Fault, GateAnswer, NodeProbe, Outage, RollbackCause, Unknown};
 
 /// One record of the journal: an event, with when and where it was written. Progress output and reports are built only from records.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -64,7 +64,7 @@ pub enum Event {
     Turn {
         reached: Reached,
         #[serde(flatten)]
-        cause: TurnCause,
+        cause: RollbackCause,
     },
     /// A coordinator resumed an unfinished run. `back` means that the user requested a rollback. The request remains in effect if the
     /// coordinator dies before it journals the `Turn`.

@@ -36,7 +36,7 @@ pub struct Expectation {
     /// The digest of the running executable.
     pub executable: Option<Digest>,
     /// Whether the run is rolling back, in which case `version` is the old one.
-    pub goes_back: bool,
+    pub is_rolling_back: bool,
     /// Whether the run is rolling back, or is itself a manual rollback or a restore. An add-on that does not get the expected version
     /// is then only reported.
     pub is_earlier: bool,
@@ -117,7 +117,7 @@ impl Proofs {
         let mut services = None;
         // An unreadable result of another node must not prevent this node from verifying its rollback.
         let is_usable = |(other, other_state): &&(&str, &RunState)| {
-            state.turn().is_none()
+            state.rollback_decision().is_none()
                 || other_state.proof::<Baseline>(other).is_ok() && other_state.proof::<RestartOperators>(other).is_ok()
         };
         for (node, state) in all.iter().filter(is_usable) {
@@ -190,9 +190,9 @@ impl Expectation {
         before: &Facts,
         (boot_of_coordinator, boot_of_node): (&str, &str),
     ) -> Self {
-        let goes_back = state.turn().is_some();
+        let is_rolling_back = state.rollback_decision().is_some();
         let after_stop = kind != StepKind::Baseline;
-        let expects_new_version = after_stop && !goes_back;
+        let expects_new_version = after_stop && !is_rolling_back;
         let start = id_of_start(plan, state);
         let intent = if after_stop { first_intent(records, &start) } else { None };
         let rebooted = proofs.started.as_ref().map_or(proofs.has_rebooted, |it| it.boot_id != boot_of_node);
@@ -206,14 +206,14 @@ impl Expectation {
             invocation: if after_stop && !rebooted { proofs.started.map(|it| it.invocation) } else { None },
             executable: if expects_new_version { proofs.staged.as_ref().map(|it| it.inner) } else { None },
             data_hash: if expects_new_version { proofs.staged.map(|it| it.data_hash) } else { old_hash },
-            goes_back,
-            is_earlier: goes_back || plan.goal == Goal::Restore,
+            is_rolling_back,
+            is_earlier: is_rolling_back || plan.goal == Goal::Restore,
             workloads: proofs.workloads,
             unsettled: proofs.unsettled,
             owners: proofs.owners,
             snapshot: proofs.snapshot.map(Arc::new),
             // The rollback of this node cannot bring another one back.
-            required_nodes: if goes_back { vec![plan.node().to_owned()] } else { proofs.participants },
+            required_nodes: if is_rolling_back { vec![plan.node().to_owned()] } else { proofs.participants },
             first_sites: proofs.first_sites,
             first_reached: proofs.first_reached,
             sites: proofs.sites,
@@ -248,7 +248,9 @@ fn unreadable_baseline(node: &str, why: String) -> UnreadableProof {
 
 /// The ID of the step that starts K3s. A rollback has its own such step.
 fn id_of_start(plan: &NodePlan, state: &RunState) -> String {
-    let steps = state.turn().map_or_else(|| plan.steps().cloned().collect(), |(reached, _)| plan.inverse(*reached));
+    let steps = state
+        .rollback_decision()
+        .map_or_else(|| plan.steps().cloned().collect(), |(reached, _)| plan.inverse(*reached));
     let start = steps.into_iter().find(|step| matches!(step.kind, StepKind::Start | StepKind::Reboot));
     start.map_or_else(|| format!("{}.{}", plan.node(), StepKind::Start), |start| start.id)
 }

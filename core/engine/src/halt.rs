@@ -2,7 +2,7 @@
 
 use belay_facts::ErrorCode;
 
-use crate::{Fault, TurnCause};
+use crate::{Fault, RollbackCause};
 
 /// Why a node must not continue its run.
 #[derive(Clone, Debug, PartialEq, Eq, derive_more::Display)]
@@ -25,7 +25,7 @@ pub enum Halt {
     OtherServerNotRestored,
     /// Another node did not complete its run. `summary` names it.
     #[display("{summary}{}", cause.as_ref().map(|cause| format!(": {}", cause.why)).unwrap_or_default())]
-    OtherNode { summary: String, cause: Option<Box<TurnCause>> },
+    OtherNode { summary: String, cause: Option<Box<RollbackCause>> },
 }
 
 impl Halt {
@@ -70,8 +70,8 @@ mod tests {
     #[test]
     fn a_node_that_follows_a_halted_node_has_not_failed_either() {
         let following = |fault: Fault| {
-            let cause = Some(Box::new(TurnCause::of_fault("n1.soak", &fault)));
-            TurnCause::of_halt(&Halt::OtherNode { summary: "n1 stopped".to_owned(), cause })
+            let cause = Some(Box::new(RollbackCause::of_fault("n1.soak", &fault)));
+            RollbackCause::of_halt(&Halt::OtherNode { summary: "n1 stopped".to_owned(), cause })
         };
         let halted = following(Halt::CtrlC.fault("the soak was not finished"));
         assert_eq!((halted.code, halted.halted), (ErrorCode::Halted, Some(Halt::CtrlC.to_string())));

@@ -26,9 +26,9 @@ mod outage;
 mod patience;
 mod quorum;
 mod restore_decision;
+mod rollback_cause;
 mod state;
 mod status;
-mod turn_cause;
 mod unknown;
 
 pub use add_ons::{AddOnGate, AddOnReading};
@@ -38,7 +38,7 @@ pub use charts::{ChartGate, ChartReading, ChartVerdict, describe_skipped};
 pub use closing::{ClosingEvent, ClosingTask};
 pub use cluster::{
     ClusterEnd, NodeStates, Permit, RollbackSlots, cluster_end, end_of_all, has_etcd_ahead, has_passed_gates,
-    is_turn_near, must_finish, permit,
+    is_upgraded_soon, must_finish, permit,
 };
 pub use command::Command;
 pub use cordon::drain_to_confirm;
@@ -57,7 +57,7 @@ pub use outage::Outage;
 pub use patience::{Patience, StallReason};
 pub use quorum::{Peer, keeps_api, keeps_quorum};
 pub use restore_decision::RestoreDecision;
+pub use rollback_cause::{RollbackCause, code_of_run};
 pub use state::{IllegalEvent, NodeHistory, RunState, StepState};
 pub use status::{Advice, PolicyLine, Proven, RunStatus, Status};
-pub use turn_cause::{TurnCause, code_of_run};
 pub use unknown::Unknown;

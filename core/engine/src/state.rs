@@ -14,18 +14,19 @@ use belay_plan::{GateName, Goal, NodePlan, Reached, Step, StepKind};
 use belay_steps::Idempotence;
 
 use crate::{
-    Command, EndState, Event, Fault, FaultKind, Halt, MAX_RESUMES, MAX_TRIES, ProbeState, Record, TurnCause, Verdict,
+    Command, EndState, Event, Fault, FaultKind, Halt, MAX_RESUMES, MAX_TRIES, ProbeState, Record, RollbackCause,
+    Verdict,
 };
 
 mod adopt;
 mod after_human;
-mod back;
 mod commit;
 mod down;
 mod forward_only;
 mod newer_format;
 mod proofs;
 mod reached;
+mod rollback;
 
 pub use adopt::NodeHistory;
 
@@ -39,7 +40,7 @@ pub struct RunState {
     /// The health check that did not pass in the last attempt of each step.
     failed_gates: BTreeMap<String, GateName>,
     /// The decision to roll back: how far the run had come, and why.
-    turn: Option<(Reached, TurnCause)>,
+    turn: Option<(Reached, RollbackCause)>,
     /// The code of the first rollback. A second one replaces `turn`.
     first_code: Option<ErrorCode>,
     end: Option<EndState>,
@@ -199,7 +200,7 @@ impl RunState {
             Event::Turn { reached, cause } => {
                 let is_second = *reached == Reached::SwappedBack;
                 match &self.turn {
-                    Some((from, _)) if !is_second || !plan.has_second_way_back_from(*from) => {
+                    Some((from, _)) if !is_second || !plan.has_second_rollback_from(*from) => {
                         return Err("the rollback has already started");
                     }
                     None if is_second => {
@@ -240,7 +241,7 @@ impl RunState {
             return Command::End { state: EndState::NeedsHuman, why };
         }
         if self.back_requested
-            && let Some(turn) = self.ask_back(plan, &Halt::ManualRollback)
+            && let Some(turn) = self.request_rollback(plan, &Halt::ManualRollback)
         {
             return turn;
         }
@@ -266,11 +267,14 @@ impl RunState {
                 StepState::Failed { fault } if step.kind == StepKind::Commit => {
                     return self.after_failed_commit(plan, step, fault);
                 }
-                StepState::Failed { fault } if !plan.can_go_back_from(self.reached(plan)) => {
+                StepState::Failed { fault } if !plan.can_roll_back_from(self.reached(plan)) => {
                     return self.after_failure_without_rollback(plan, step, fault);
                 }
                 StepState::Failed { fault } => {
-                    return Command::Turn { reached: self.reached(plan), cause: TurnCause::of_fault(&step.id, fault) };
+                    return Command::Turn {
+                        reached: self.reached(plan),
+                        cause: RollbackCause::of_fault(&step.id, fault),
+                    };
                 }
             }
         }
@@ -284,7 +288,7 @@ impl RunState {
                 Command::End { state: EndState::Committed, why: why.to_owned() }
             }
             // A reboot started the new version after the decision to roll back.
-            Some((reached, _)) if !plan.can_go_back_from(*reached) => Command::End {
+            Some((reached, _)) if !plan.can_roll_back_from(*reached) => Command::End {
                 state: EndState::NeedsHuman,
                 why: "the new version has already run, so this server cannot be rolled back".into(),
             },
@@ -298,14 +302,14 @@ impl RunState {
     /// The command that starts a rollback at a user's request. `None` if the run has ended, is already rolling back, or cannot roll
     /// back. A run that has started to commit cannot, because the commit removes what a rollback needs.
     #[must_use]
-    pub fn ask_back(&self, plan: &NodePlan, halt: &Halt) -> Option<Command> {
+    pub fn request_rollback(&self, plan: &NodePlan, halt: &Halt) -> Option<Command> {
         let is_committing = plan.steps().any(|step| step.kind == StepKind::Commit && self.begun.contains(&step.id));
-        let cannot_roll_back = !plan.can_go_back_from(self.reached(plan));
+        let cannot_roll_back = !plan.can_roll_back_from(self.reached(plan));
         let is_closed = self.end.is_some() || self.superseded.is_some() || self.unknown.is_some();
         if is_closed || self.turn.is_some() || is_committing || cannot_roll_back {
             return None;
         }
-        let cause = TurnCause::of_halt(halt);
+        let cause = RollbackCause::of_halt(halt);
         Some(Command::Turn { reached: self.reached(plan), cause })
     }
 
@@ -320,10 +324,10 @@ impl RunState {
             let second = self.start_second_rollback(plan, &step, &why, None);
             return second.unwrap_or(Command::End { state: EndState::NeedsHuman, why });
         }
-        if step.kind == StepKind::Commit || !plan.can_go_back_from(self.reached(plan)) {
+        if step.kind == StepKind::Commit || !plan.can_roll_back_from(self.reached(plan)) {
             return Command::End { state: EndState::NeedsHuman, why };
         }
-        let cause = TurnCause { step: Some(step.id), ..TurnCause::new(ErrorCode::Interrupted, why) };
+        let cause = RollbackCause { step: Some(step.id), ..RollbackCause::new(ErrorCode::Interrupted, why) };
         Command::Turn { reached: self.reached(plan), cause }
     }
 
@@ -340,7 +344,7 @@ impl RunState {
 
     /// The decision to roll back: how far the run had come, and why. `None` while the run takes its forward steps.
     #[must_use]
-    pub const fn turn(&self) -> Option<&(Reached, TurnCause)> {
+    pub const fn rollback_decision(&self) -> Option<&(Reached, RollbackCause)> {
         self.turn.as_ref()
     }
 

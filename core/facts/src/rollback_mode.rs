@@ -56,7 +56,7 @@ impl RollbackMode {
 
     /// Whether the node is a server whose datastore is shared with other servers or is external.
     #[must_use]
-    pub const fn is_of_member(self) -> bool {
+    pub const fn has_shared_datastore(self) -> bool {
         matches!(self, Self::Member | Self::LastMember | Self::External)
     }
 

@@ -112,7 +112,7 @@ pub struct NextBoot {
 impl Surroundings {
     /// Lists everything that is known to prevent K3s from starting again, each as a sentence.
     #[must_use]
-    pub fn lacks_for_start(&self, role: NodeRole, config: &ConfigFacts) -> Vec<String> {
+    pub fn start_blockers(&self, role: NodeRole, config: &ConfigFacts) -> Vec<String> {
         let mut lacks = self.missing_inputs.clone().unwrap_or_default();
         lacks.extend(config.unreadable.iter().chain(&config.refused).cloned());
         // A server checks its own password against its own file, so it starts with a new one.

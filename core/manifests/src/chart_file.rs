@@ -2,7 +2,7 @@
 
 use granit_parser::{Event, Options, Parser};
 
-use crate::written::{MAX_TEXT, NotYaml, number};
+use crate::manifest_object::{MAX_TEXT, NotYaml, number};
 
 /// The name of a chart, and the Kubernetes versions on which Helm installs it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

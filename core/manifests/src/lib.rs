@@ -4,9 +4,9 @@
 //! helper reads objects from a datastore and never from manifests.
 
 mod chart_file;
+mod manifest_object;
 mod templated;
-mod written;
 
 pub use chart_file::ChartFile;
+pub use manifest_object::{NotYaml, Written};
 pub use templated::Templated;
-pub use written::{NotYaml, Written};

@@ -1,4 +1,4 @@
-use crate::written::Written;
+use crate::manifest_object::Written;
 
 /// The objects of a template, as far as its lines show them. A template is not YAML until Helm renders it, and the
 /// result depends on the chart's values, so this reads lines instead of parsing.

@@ -75,7 +75,7 @@ pub fn plan_cluster(facts: &Facts, findings: &[Finding], request: &ClusterReques
     match (plans.len(), nothing_to_do) {
         (0, Some(refusal)) => Err(refusal),
         (0, None) => Err(Refusal::Facts),
-        (1, _) if agents.is_empty() && plans.iter().all(|plan| !plan.way_back.class.is_of_member()) => {
+        (1, _) if agents.is_empty() && plans.iter().all(|plan| !plan.way_back.class.has_shared_datastore()) => {
             plans.pop().map(Plan::of_one).ok_or(Refusal::Facts)
         }
 
@@ -121,7 +121,7 @@ pub fn plan_rollback(
     date: jiff::civil::Date,
 ) -> Result<Plan, Refusal> {
     if let ([plan], []) = (of_servers.as_slice(), agents.as_slice())
-        && !plan.way_back.class.is_of_member()
+        && !plan.way_back.class.has_shared_datastore()
     {
         return Ok(Plan::of_one(plan.clone()));
     }

@@ -42,7 +42,7 @@ impl Goal {
         let run = match self {
             // A node without data of its own is rolled back in the same way as it is upgraded: only its binary is replaced.
             Self::Upgrade | Self::Restore if rollback_mode == RollbackMode::Swap => Run::BinaryOnly,
-            Self::Upgrade | Self::Restore if rollback_mode.is_of_member() => Run::Member,
+            Self::Upgrade | Self::Restore if rollback_mode.has_shared_datastore() => Run::Member,
             Self::Upgrade => Run::Upgrade,
             // A rollback that keeps the data is an upgrade to the earlier binary.
             Self::Restore if rollback_mode == RollbackMode::Binary => Run::Upgrade,

@@ -89,7 +89,7 @@ impl NodePlan {
 
     /// The rollback mode that applies from this point.
     #[must_use]
-    pub const fn class_from(&self, reached: Reached) -> RollbackMode {
+    pub const fn rollback_mode_from(&self, reached: Reached) -> RollbackMode {
         match reached {
             Reached::Prepared => RollbackMode::Untouched,
             Reached::Stopped | Reached::Started => self.way_back.class,
@@ -103,7 +103,7 @@ impl NodePlan {
     /// Whether the run can roll back from this point. If it cannot, the engine retries a failed step, and then ends the run as needing
     /// manual intervention.
     #[must_use]
-    pub const fn can_go_back_from(&self, reached: Reached) -> bool {
+    pub const fn can_roll_back_from(&self, reached: Reached) -> bool {
         let forward_only = matches!(self.way_back.class, RollbackMode::Aside | RollbackMode::LastMember)
             || matches!(self.goal, Goal::Reboot);
         !(forward_only && matches!(reached, Reached::Started | Reached::SwappedBack))
@@ -111,7 +111,7 @@ impl NodePlan {
 
     /// Whether a second rollback follows if the one from this point fails.
     #[must_use]
-    pub fn has_second_way_back_from(&self, reached: Reached) -> bool {
+    pub fn has_second_rollback_from(&self, reached: Reached) -> bool {
         reached == Reached::Started && self.way_back.class.undos().len() > 1
     }
 

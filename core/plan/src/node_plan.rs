@@ -194,7 +194,7 @@ impl NodePlan {
     /// Whether the node is a server with only etcd.
     #[must_use]
     pub fn has_only_etcd(&self) -> bool {
-        self.way_back.class.is_of_member() && !self.has_api()
+        self.way_back.class.has_shared_datastore() && !self.has_api()
     }
 
     #[must_use]

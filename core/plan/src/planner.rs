@@ -65,7 +65,7 @@ pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Resul
     let mode = rollback_mode_of(facts, node, request.class);
     let backups = backup_steps(node);
     let backup_to = if backups.is_empty() { None } else { request.backup_to.clone() };
-    let (mut gates, skipped_gates) = askable_gates(facts);
+    let (mut gates, skipped_gates) = possible_health_checks(facts);
     let add_ons =
         request.add_ons.get(&node.name).map(|it| AddOns { charts_may_fail: request.charts_may_fail, ..it.clone() });
     // Only `add_ons` can record that charts may fail. Without it, the check is left out.
@@ -96,12 +96,14 @@ pub fn plan(facts: &Facts, findings: &[Finding], request: &PlanRequest) -> Resul
         way_back: match mode {
             RollbackMode::Swap => measures.rollback_of_agent(),
             RollbackMode::External => measures.rollback_of_external(node, &from, &request.to),
-            mode if mode.is_of_member() => measures.rollback_of_member(mode, count_etcd_members(node), &request.parts),
+            mode if mode.has_shared_datastore() => {
+                measures.rollback_of_member(mode, count_etcd_members(node), &request.parts)
+            }
             _ => measures.rollback_of_single_server(facts, &from, request, node)?,
         },
         expect: match mode {
             RollbackMode::Swap => measures.expect_of_agent(),
-            mode if mode.is_of_member() => measures.expect_of_member(keeps_api(facts, node)),
+            mode if mode.has_shared_datastore() => measures.expect_of_member(keeps_api(facts, node)),
             _ => measures.expect(),
         },
         accepted: request.accepted.clone(),
@@ -190,7 +192,7 @@ pub fn backup_plan(facts: &Facts, request: BackupRequest) -> Result<NodePlan, Re
 }
 
 /// The health checks that can run in this cluster, and those that cannot. The plan lists both, so that none is dropped silently.
-pub(crate) fn askable_gates(facts: &Facts) -> (Vec<GateName>, Vec<GateName>) {
+pub(crate) fn possible_health_checks(facts: &Facts) -> (Vec<GateName>, Vec<GateName>) {
     let cluster = facts.cluster.as_ref();
     let is_agent = facts.nodes.iter().all(|node| node.role == NodeRole::Agent);
     let has_peers = facts.nodes.iter().any(|node| count_servers_sharing_data(facts, node) > 1);

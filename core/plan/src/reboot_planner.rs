@@ -12,7 +12,7 @@ use crate::draft::{Draft, only_node};
 use crate::host_work::update_hooks;
 use crate::measures::Measures;
 use crate::member::{backup_steps, keeps_api, rollback_mode_of};
-use crate::planner::askable_gates;
+use crate::planner::possible_health_checks;
 use crate::{
     ApplicationCheck, DrainRequest, Expect, GateName, Goal, Group, Mebibytes, NodePlan, Plan, Preconditions, Refusal,
     RollbackPlan, Server, StepKind,
@@ -146,7 +146,7 @@ fn plan_node(facts: &Facts, request: &RebootRequest, reboot: Reboot, has_databas
     let class = rollback_mode_of(facts, node, RollbackMode::Untouched);
     let is_agent = class == RollbackMode::Swap;
     let ssh = request.ssh.get(&node.name).cloned();
-    let (mut gates, mut skipped_gates) = askable_gates(facts);
+    let (mut gates, mut skipped_gates) = possible_health_checks(facts);
     // A reboot changes no chart. After its own machine has rebooted, Belay may lack the user's SSH agent, and so cannot check the other
     // servers.
     let is_relevant = |gate: &GateName| *gate != GateName::Charts && (*gate != GateName::Peers || ssh.is_some());

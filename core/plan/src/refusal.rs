@@ -220,7 +220,11 @@ impl Refusal {
 pub fn code_of_blockers(findings: &[Finding]) -> ErrorCode {
     // A rule that could not be evaluated lacks no fact, so a retry would not help.
     let names_a_fact = findings.iter().any(|finding| !finding.missing.is_empty());
-    if names_a_fact && belay_checks::only_lack_facts(findings) { ErrorCode::FactsMissing } else { ErrorCode::Blocked }
+    if names_a_fact && belay_checks::blocked_only_by_missing_facts(findings) {
+        ErrorCode::FactsMissing
+    } else {
+        ErrorCode::Blocked
+    }
 }
 
 #[must_use]

@@ -7,7 +7,7 @@ use belay_steps::MultiServerRestore;
 use crate::draft::{Draft, only_node};
 use crate::measures::{Measures, USUAL_GATES_TIME, whole_seconds};
 use crate::member::{backup_steps, count_etcd_members, keeps_api, rollback_mode_of};
-use crate::planner::askable_gates;
+use crate::planner::possible_health_checks;
 use crate::present::can_restore_kind;
 use crate::{
     Artifact, GateName, Goal, NodePlan, NodePreconditions, Preconditions, Refusal, RestoreSource, RollbackPlan,
@@ -63,7 +63,7 @@ pub fn restore_plan(facts: &Facts, request: RestoreRequest) -> Result<NodePlan, 
         return Err(Refusal::Datastore { node: node.name.clone(), what: source.what, run: source.run });
     }
     let measures = Measures::of(node, source.binary_size, soak);
-    let (mut gates, mut skipped_gates) = askable_gates(facts);
+    let (mut gates, mut skipped_gates) = possible_health_checks(facts);
     let servers = source.together.as_ref().map_or(1, |together| together.servers.len());
     if servers > 1 && !gates.contains(&GateName::Peers) {
         // The current etcd may be too damaged to report that it had several servers.
@@ -135,7 +135,7 @@ pub fn binary_restore_plan(facts: &Facts, request: BinaryRestoreRequest) -> Resu
     let preconditions = Preconditions::of(facts).ok_or(Refusal::Facts)?;
     let (node, touched) = only_node(facts, &preconditions)?;
     let measures = Measures::of(node, source.binary_size, soak);
-    let (mut gates, skipped_gates) = askable_gates(facts);
+    let (mut gates, skipped_gates) = possible_health_checks(facts);
     let mut wanted = backup_steps(node);
     // The soak still waits for the old charts, but a failing chart must not bring back the unwanted version.
     gates.retain(|gate| *gate != GateName::Charts);

@@ -8,7 +8,8 @@ use belay_steps::{MultiServerRestore, Restorable};
 
 use crate::present::{ensure_address, forget_etcd_cluster};
 use crate::{
-    EarlierState, GoingBack, NodePlan, Plan, Refusal, RestoreSource, StepKind, plan_whole_restore, with_earlier_cluster,
+    EarlierState, NodePlan, Plan, Refusal, RestoreSource, RollbackPlanner, StepKind, plan_whole_restore,
+    with_earlier_cluster,
 };
 
 /// Belay adds this to the highest known revision. The cluster may write until all servers have stopped, and its last revisions
@@ -90,7 +91,7 @@ fn ensure_same_kind_of_database(node: &NodeFacts, copy: &Restorable) -> Result<(
     if is_same { Ok(()) } else { Err(Refusal::NoDatabase(node.name.clone())) }
 }
 
-impl GoingBack {
+impl RollbackPlanner {
     /// Changes the facts into those of the restored cluster, so that they list its nodes even without an API. Returns the members of
     /// the current cluster.
     ///

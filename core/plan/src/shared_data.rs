@@ -77,7 +77,7 @@ pub(crate) fn chart_obstacle(facts: &Facts, node: &NodeFacts, add_ons: Option<&A
 
 /// The rollback mode to use if the user has not chosen one. It matters only on a single server.
 #[must_use]
-pub fn default_class(facts: &Facts, request: &PlanRequest) -> RollbackMode {
+pub fn default_rollback_mode(facts: &Facts, request: &PlanRequest) -> RollbackMode {
     let keeps_data = |node: &NodeFacts| {
         let from = node.binary.as_ref().and_then(|binary| binary.version.as_ref());
         from.is_some_and(|from| version_obstacles(node, from, request).is_empty())

@@ -1,6 +1,6 @@
 //! Decides when a scheduled backup is due, and when to notify users that one is missing.
 
-use belay_checks::PASS_PERIOD;
+use belay_checks::RECONCILIATION_INTERVAL;
 use belay_facts::{Retention, Span};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -61,7 +61,7 @@ pub struct BackupMemory {
 /// later than the previous one. A clock that was set back also counts as elapsed time.
 fn has_passed(seconds: u64, since: Option<Timestamp>, now: Timestamp) -> bool {
     since.is_none_or(|since| {
-        now.duration_since(since).as_secs().unsigned_abs() + PASS_PERIOD.as_seconds() / 2 >= seconds
+        now.duration_since(since).as_secs().unsigned_abs() + RECONCILIATION_INTERVAL.as_seconds() / 2 >= seconds
     })
 }
 

@@ -169,7 +169,7 @@ impl Enrolment {
 
     fn lasting_troubles(&self) -> impl Iterator<Item = (&String, &Trouble)> {
         let troubles = self.nodes.iter().filter_map(|(name, node)| Some((name, node.trouble.as_ref()?)));
-        troubles.filter(|(_, trouble)| self.is_on && !trouble.may_pass())
+        troubles.filter(|(_, trouble)| self.is_on && !trouble.is_transient())
     }
 
     /// Whether a node has a different kind of problem than before. That warrants a notification even if the policy is already blocked.

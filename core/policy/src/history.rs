@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_engine::{
-    ClusterEnd, EndState, FaultKind, FollowUps, NodeStates, OpenKind, Regression, RunState, TurnCause, cluster_end,
+    ClusterEnd, EndState, FaultKind, FollowUps, NodeStates, OpenKind, Regression, RollbackCause, RunState, cluster_end,
     code_of_run,
 };
 use belay_facts::{BackupReason, Digest, ErrorCode, K3sVersion, Since, UnhealthyObject};
@@ -74,7 +74,7 @@ impl PastRun {
             Goal::Backup | Goal::Rehearse | Goal::Drill | Goal::Reboot => None,
         };
         let needs_human = states.values().any(|node| node.end() == Some(EndState::NeedsHuman));
-        let mut causes = states.values().filter_map(RunState::turn).map(|(_, cause)| cause);
+        let mut causes = states.values().filter_map(RunState::rollback_decision).map(|(_, cause)| cause);
         let failure = causes.find(|it| it.step.is_some() && !it.code.is_halt()).map(|it| it.why.clone());
         let with_states = || plan.nodes.iter().filter_map(|node| Some((node, states.get(node.node())?)));
         let committed = with_states().filter(|(_, state)| state.end() == Some(EndState::Committed));
@@ -151,7 +151,7 @@ impl PastRun {
     /// Whether a reconciliation may finish this run. A restore discards data, so it is left to the user who started it. So is any run
     /// that a user started, if the policy is paused or its switch is unreadable.
     #[must_use]
-    pub fn is_for_a_pass(&self, switch: Option<&Switch>, now: Timestamp) -> bool {
+    pub fn may_be_resumed_by_policy(&self, switch: Option<&Switch>, now: Timestamp) -> bool {
         let is_active = switch.is_some_and(|switch| switch.paused_until.is_none_or(|until| until <= now));
         !self.needs_human && self.goal != Goal::Restore && (self.allowance.is_some() || self.is_regular || is_active)
     }
@@ -164,7 +164,7 @@ impl PastRun {
 /// Whether the run on this node prevents the policy from trying the release again.
 /// A release is retried only if it never started, and no step failed while K3s was down.
 fn rules_out_retry(node: &RunState) -> bool {
-    let release_failed = node.turn().is_some_and(|(reached, cause)| match reached {
+    let release_failed = node.rollback_decision().is_some_and(|(reached, cause)| match reached {
         Reached::Prepared => false,
         Reached::Stopped => cause.step.is_some() && !is_refused_stop(cause),
         Reached::Started | Reached::SwappedBack => true,
@@ -173,7 +173,7 @@ fn rules_out_retry(node: &RunState) -> bool {
 }
 
 /// Whether the stop was refused, for example because another server was down. K3s was not touched in that case.
-fn is_refused_stop(cause: &TurnCause) -> bool {
+fn is_refused_stop(cause: &RollbackCause) -> bool {
     cause.step.as_ref().is_some_and(|step| step.ends_with(".stop"))
         && cause.fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Refused)
 }

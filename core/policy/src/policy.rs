@@ -1,6 +1,6 @@
 //! Validates a policy, in the same way for the file and for the object.
 
-use belay_checks::{Freeze, PASS_PERIOD, Schedule, Wanted, Window};
+use belay_checks::{Freeze, RECONCILIATION_INTERVAL, Schedule, Wanted, Window};
 use belay_facts::{Retention, RollbackMode, Span};
 use belay_plan::{AtOnce, RestartChoice};
 use jiff::civil::{Date, Time};
@@ -210,7 +210,7 @@ fn read_window(spec: &WindowSpec) -> Result<Window, WrongField> {
         read_time(&spec.end_time).map_err(|why| end_field.wrong(why))?
     };
     let seconds_between = start.duration_until(end).as_secs().unsigned_abs();
-    let period = PASS_PERIOD.as_seconds();
+    let period = RECONCILIATION_INTERVAL.as_seconds();
     let since_midnight = Time::midnight().duration_until(start).as_secs().unsigned_abs();
     let until_first_reconciliation = since_midnight.next_multiple_of(period) - since_midnight;
     let window_seconds = if end < start || ends_at_midnight { DAY - seconds_between } else { seconds_between };

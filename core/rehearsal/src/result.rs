@@ -104,7 +104,7 @@ fn outcome(plan: &NodePlan, state: &RunState, end: EndState, why: &str) -> (Rehe
 
 /// The step whose failure caused the rollback. `None` if the rollback was the planned one, or was requested.
 fn failed_step<'a>(plan: &NodePlan, state: &'a RunState) -> Option<(StepKind, &'a Fault)> {
-    let (_, cause) = state.turn()?;
+    let (_, cause) = state.rollback_decision()?;
     let step = plan.any_step(cause.step.as_ref()?)?;
     Some((step.kind, cause.fault.as_ref()?))
 }

@@ -21,8 +21,8 @@ pub use measured_run::measured_run;
 pub use model::{
     ApiGap, Attempt, ClientGap, Direction, Disturbed, EndReport, FactRow, FactsReport, Found, GateReport,
     JournalReport, LaterReport, Lost, LostObject, NodePosture, NodeReport, Noted, OutageReport, REJOIN_COMMAND,
-    Receipt, Report, ResumeReport, SavedObjects, StepOutcome, StepReport, TurnReport, Vanished, describe_consequences,
-    rejoin_step, restore_effects,
+    Receipt, Report, ResumeReport, RollbackReport, SavedObjects, StepOutcome, StepReport, Vanished,
+    describe_consequences, rejoin_step, restore_effects,
 };
 pub use proof::{level_words, proof_summary};
 pub use quantity::{

@@ -23,9 +23,9 @@ mod lost;
 mod node;
 mod posture;
 mod receipt;
-mod sites;
+mod rollback;
+mod routes;
 mod step;
-mod turn;
 mod unmeasured;
 mod vanished;
 
@@ -43,8 +43,8 @@ pub use lost::{Lost, SavedObjects, restore_effects};
 pub use node::NodeReport;
 pub use posture::NodePosture;
 pub use receipt::Receipt;
+pub use rollback::RollbackReport;
 pub use step::{Attempt, Found, StepOutcome, StepReport};
-pub use turn::TurnReport;
 pub use unmeasured::Unmeasured;
 pub use vanished::Vanished;
 
@@ -221,7 +221,7 @@ impl Report {
     /// Whether a server of the run shares its datastore with other servers, or has an external one.
     #[must_use]
     pub fn has_several_servers(&self) -> bool {
-        self.nodes.iter().any(|node| node.way_back.class.is_of_member())
+        self.nodes.iter().any(|node| node.way_back.class.has_shared_datastore())
     }
 
     pub fn steps(&self) -> impl Iterator<Item = &StepReport> {

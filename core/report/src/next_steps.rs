@@ -5,7 +5,7 @@ use belay_facts::{DatastoreKind, Destination};
 use belay_plan::{Goal, Reached, RollbackMode, StepKind, etcd_restore_commands};
 use belay_steps::{ExchangeRows, ProveBackup, SaveRollbackCopy, Swap};
 
-use crate::model::{NodeReport, StepOutcome, StepReport, TurnReport};
+use crate::model::{NodeReport, RollbackReport, StepOutcome, StepReport};
 use crate::reboot_verdict;
 use crate::verdict::{ended_after_stop, unavailable_routes};
 use crate::wording::NOTHING_TO_DO;
@@ -99,7 +99,7 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
         if may_be_down(report) {
             next.push("K3s may be down until then. Do not start it by hand.".to_owned());
         }
-        next.extend(report.guard_sentence());
+        next.extend(report.watchdog_warning());
         return next;
     };
     let hint = report.turn.as_ref().and_then(|turn| turn.fault.as_ref()).and_then(|fault| fault.hint.clone());
@@ -126,7 +126,7 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
             vec![format!("{NOTHING_TO_DO} To preview a rollback: `belay rollback {run}`")]
         }
         EndState::Committed => vec![NOTHING_TO_DO.to_owned()],
-        EndState::Restored | EndState::Unchanged if report.turn.as_ref().is_some_and(TurnReport::is_without_fault) => {
+        EndState::Restored | EndState::Unchanged if report.turn.as_ref().is_some_and(RollbackReport::is_without_fault) => {
             let halted = report.turn.as_ref().is_some_and(|turn| turn.halted.is_some());
             let untested = (!halted && report.goal == Goal::Upgrade).then(|| "it is not known whether the release works.".to_owned());
             untested.into_iter().chain([how_to_repeat(report)]).collect()

@@ -52,7 +52,8 @@ fn has_finished_reboot(report: &NodeReport) -> bool {
 pub(crate) fn tally(report: &Report) -> String {
     let (done, rest): (Vec<_>, Vec<_>) =
         report.nodes.iter().partition(|node| node.state() == Some(EndState::Committed));
-    let untouched = rest.iter().filter(|node| node.state() == Some(EndState::Unchanged) && node.turn_took().is_none());
+    let untouched =
+        rest.iter().filter(|node| node.state() == Some(EndState::Unchanged) && node.work_duration().is_none());
     let untouched: Vec<String> = untouched.map(|node| node.node.clone()).collect();
     let gates = if rest.is_empty() { ", and all health checks passed" } else { "" };
     let untouched = if untouched.is_empty() { String::new() } else { format!(" Not started: {}.", names(&untouched)) };

@@ -6,7 +6,7 @@ use belay_plan::{GateName, Goal, Reached, RollbackMode, StepKind};
 use belay_steps::{Impact, Stop};
 use serde::Deserialize as _;
 
-use crate::model::{GateReport, NodeReport, StepOutcome, StepReport, TurnReport};
+use crate::model::{GateReport, NodeReport, RollbackReport, StepOutcome, StepReport};
 use crate::wording::{capitalised, sentence, uncapitalised};
 use crate::{count, duration, reboot_verdict};
 
@@ -177,7 +177,7 @@ fn cause_of_fallback(report: &NodeReport) -> String {
     }
 }
 
-fn cause_of_rollback(report: &NodeReport, turn: &TurnReport) -> String {
+fn cause_of_rollback(report: &NodeReport, turn: &RollbackReport) -> String {
     if let Some(halted) = &turn.halted {
         return sentence(&format!("The run was {halted}"));
     }

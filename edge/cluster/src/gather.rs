@@ -48,7 +48,7 @@ impl Api {
     ) -> Result<(ClusterFacts, Vec<Node>, Vec<ServedCertificate>), ClusterError> {
         let of_node = async {
             let node = node?;
-            Some(tokio::join!(self.keeps_password(node), self.node_pods(node)))
+            Some(tokio::join!(self.has_node_password(node), self.node_pods(node)))
         };
         // Read everything at the same time. For a consistent list the API server waits until its cache has caught up,
         // up to a second on K3s. This way all lists share one wait.

@@ -69,7 +69,7 @@ impl Api {
     }
 
     /// Releases the lock. Returns whether Belay held it.
-    pub async fn give_kured_lock_back(&self, kured: &str) -> Result<bool, ClusterError> {
+    pub async fn release_kured_lock(&self, kured: &str) -> Result<bool, ClusterError> {
         let Some((settings, daemon_set)) = self.read_lock(kured).await? else { return Ok(false) };
         let entries = entries_of(daemon_set.annotations().get(&settings.annotation).map_or("", String::as_str));
         let (belay_entries, others): (Vec<Value>, Vec<Value>) = entries.into_iter().partition(is_of_belay);

@@ -85,7 +85,7 @@ impl Api {
 
     /// Whether the cluster has a hash of this node's password (`pkg/nodepassword` of K3s). Reads only the metadata of
     /// the secret, not its content.
-    pub async fn keeps_password(&self, node: &str) -> Result<bool, ClusterError> {
+    pub async fn has_node_password(&self, node: &str) -> Result<bool, ClusterError> {
         let secrets = kube::Api::<Secret>::namespaced(self.client.clone(), "kube-system");
         let (read, name) = (Read::NodePassword, password_secret(node));
         let secret = self.ask_for(read.action(), secrets.get_metadata(&name)).await;

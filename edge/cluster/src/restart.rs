@@ -118,7 +118,7 @@ impl Api {
     }
 
     /// The log line that best explains the failure of a pod. `None` if its log cannot be read.
-    pub async fn last_words(&self, name: &str) -> Option<String> {
+    pub async fn failure_log_line(&self, name: &str) -> Option<String> {
         let pod = self.pod_named(name).await.ok()??;
         let container = &containers(&pod).max_by_key(|it| (it.restart_count, has_run(it), !it.ready))?.name;
         let path = format!(

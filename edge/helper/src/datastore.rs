@@ -337,7 +337,7 @@ pub(crate) fn refuse_other_sharing(found: &Installation, server: &Path, target: 
         (2.., _) => Err(refused(format!("etcd has {members} members, but the plan was made for a single server"))),
         // Servers that run only the control plane may be using this server's etcd.
         (_, RollbackMode::Member | RollbackMode::LastMember) if kind == DatastoreKind::Etcd => Ok(()),
-        _ if mode.is_of_member() => {
+        _ if mode.has_shared_datastore() => {
             Err(refused("this server does not share its datastore, but the plan was made for several servers"))
         }
         _ => Ok(()),

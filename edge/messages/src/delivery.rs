@@ -35,7 +35,7 @@ pub async fn deliver(recipients: &[Recipient], message: &Message) -> Vec<Deliver
 
 /// Like [`deliver`], for a message that raises or clears an alert.
 pub async fn deliver_about(state: &Path, topic: Topic, recipients: &[Recipient], message: &Message) -> Vec<Delivery> {
-    if !recipients.iter().any(Recipient::watches_for_silence) {
+    if !recipients.iter().any(Recipient::is_heartbeat_monitor) {
         return deliver(recipients, message).await;
     }
     deliver_each(recipients, message, &with_unresolved_alerts(state, topic, message)).await
@@ -44,7 +44,7 @@ pub async fn deliver_about(state: &Path, topic: Topic, recipients: &[Recipient],
 async fn deliver_each(recipients: &[Recipient], message: &Message, ping: &Message) -> Vec<Delivery> {
     let mut tasks = JoinSet::new();
     for (index, recipient) in recipients.iter().cloned().enumerate() {
-        let message = if recipient.watches_for_silence() { ping } else { message }.clone();
+        let message = if recipient.is_heartbeat_monitor() { ping } else { message }.clone();
         tasks.spawn(async move {
             let sent = match tokio::time::timeout(TIMEOUT, send(&recipient, &message)).await {
                 Ok(sent) => sent?,

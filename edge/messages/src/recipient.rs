@@ -36,7 +36,7 @@ impl Recipient {
 
     /// Whether this is a heartbeat monitor, which raises an alert when Belay stops pinging it.
     #[must_use]
-    pub fn watches_for_silence(&self) -> bool {
+    pub fn is_heartbeat_monitor(&self) -> bool {
         self.kind == Kind::Healthchecks
     }
 

@@ -1,9 +1,9 @@
 //! Grants and revokes this server's SSH access to all other nodes (ADR 0047). This is not a run: it stops nothing, and each part
 //! is safe to repeat.
 
+mod cluster_view;
 mod removal;
 mod round;
-mod site;
 
 use std::fs::File;
 
@@ -12,9 +12,9 @@ use belay_policy::{Enrolment, PolicyStatus, Trouble};
 use belay_runner::{Clock, RunDir, StateDir};
 use serde::Serialize;
 
+use self::cluster_view::{ClusterView, run_concurrently};
 pub use self::removal::remove_enrolment;
 use self::round::{Round, log_in};
-use self::site::{ClusterView, run_concurrently};
 use crate::context::Context;
 use crate::error::Error;
 use crate::logins::options::NodeOptions;
@@ -226,7 +226,7 @@ fn lock(context: &Context) -> Result<File, Error> {
     let auto = context.state.auto();
     auto.make_directory()?;
     let is_free = !context.state.runs()?.iter().any(RunDir::is_held);
-    auto.lock_for_pass()?.filter(|_| is_free).ok_or_else(|| {
+    auto.lock_for_scheduled_run()?.filter(|_| is_free).ok_or_else(|| {
         Error::refused(ErrorCode::Busy, "a run or a policy reconciliation is in progress")
             .with_hint("run the same command again when it has finished")
     })

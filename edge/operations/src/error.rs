@@ -144,7 +144,7 @@ impl Error {
 
     /// Whether findings block only because facts are missing.
     pub(crate) fn only_lacks_facts(&self) -> bool {
-        matches!(self.detail.as_deref(), Some(Detail::Blocked { findings, .. }) if belay_checks::only_lack_facts(findings))
+        matches!(self.detail.as_deref(), Some(Detail::Blocked { findings, .. }) if belay_checks::blocked_only_by_missing_facts(findings))
     }
 
     /// Puts the file's name before the message.

@@ -53,7 +53,7 @@ pub use readers::facts::{gather_facts, read_saved_facts, write_facts_for_planner
 pub use readers::report::read_report;
 pub use request::{Mode, Request};
 pub use root::{ensure_root, ensure_root_on_server, is_root};
-pub use runs::notify::{notify_file, recipients, usual_file};
-pub use runs::on_clone::remove_left_clone;
+pub use runs::notify::{default_notify_file, notify_file, recipients};
+pub use runs::on_clone::remove_leftover_clone;
 pub use runs::run::{find_run, hosts};
-pub use runs::tending::{open_run, rest_if_done};
+pub use runs::tending::{disable_timer_if_idle, open_run};

@@ -50,7 +50,7 @@ pub enum Request {
     },
     /// A run on a clone: of the live server, or of the newest backup in `from`. Without a release it is a drill.
     Rehearse {
-        release: Option<Box<Rehearsed>>,
+        release: Option<Box<RehearsalOptions>>,
         from: Option<Copies>,
     },
 }
@@ -185,7 +185,7 @@ pub enum RollbackRisk {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct Rehearsed {
+pub struct RehearsalOptions {
     pub to: String,
     /// If `to` needs several upgrades, rehearse the first one. A policy has already selected that hop.
     pub allows_hops: bool,

@@ -6,7 +6,7 @@ use belay_node::Restorable;
 use belay_plan::Goal;
 use belay_policy::{BackupMemory, State};
 use belay_report_model::NodeReport;
-use belay_runner::{Clock, Holding, RunDir, gather, timer, worse_than_before};
+use belay_runner::{Clock, Holding, RunDir, gather, regressions_since_run, timer};
 
 use crate::context::Context;
 use crate::error::Error;
@@ -41,7 +41,7 @@ pub async fn status(context: &Context) -> Result<Status, Error> {
     let earlier = facts.cluster.as_ref().and_then(|present| choice.of_earlier_cluster(&present.id));
     let backup = earlier.or(choice.good.first().copied());
     let scheduled_backups = Some(context.state.auto())
-        .filter(|auto| context.node().is_none() && auto.wants_passes())
+        .filter(|auto| context.node().is_none() && auto.are_scheduled_runs_enabled())
         .and_then(|auto| auto.memory().backups);
     let rehearsals = cluster.and_then(|cluster| context.state.rehearsals_of(&cluster.id).ok()).unwrap_or_default();
     let drill = rehearsals.into_iter().rfind(|past| past.drill);
@@ -91,7 +91,7 @@ fn since_last_change(context: &Context, facts: &Facts) -> Option<(Vec<LeftOpen>,
         report.left_open.retain(|open| open.what != belay_engine::OpenKind::History || !is_gone(&open.name));
     }
     let already_listed: Vec<&str> = report.left_open.iter().map(|open| open.name.as_str()).collect();
-    let worse = if has_committed(&run) { worse_than_before(&run, now, &already_listed) } else { Ok(Vec::new()) }
+    let worse = if has_committed(&run) { regressions_since_run(&run, now, &already_listed) } else { Ok(Vec::new()) }
         .unwrap_or_else(|error| vec![format!("unknown: {error}")]);
 
     Some((report.left_open, worse))
@@ -131,7 +131,7 @@ fn run_status(context: &Context, held: Option<&Holding>, last: Option<&RunDir>) 
     let is_interrupted = open.as_ref().is_some_and(|holding| holding.life == Life::Gone);
     let says = match read_report(&dir) {
         Ok(report) if is_interrupted && report.end.is_none() && !report.goal.is_on_clone() => {
-            let guard = report.nodes.iter().find_map(NodeReport::guard_sentence);
+            let guard = report.nodes.iter().find_map(NodeReport::watchdog_warning);
             [report.verdict.clone()]
                 .into_iter()
                 .chain(guard)
@@ -168,7 +168,7 @@ fn run_status(context: &Context, held: Option<&Holding>, last: Option<&RunDir>) 
 fn policy_line(context: &Context) -> Option<PolicyLine> {
     let auto = context.state.auto();
     let (says, needs_user) = match auto.memory().last_pass.map(|pass| pass.status) {
-        _ if !auto.wants_passes() => return None,
+        _ if !auto.are_scheduled_runs_enabled() => return None,
         _ if !timer::is_on() => ("on, but belay.timer is not active".to_owned(), true),
         Some(status) => (status.says, status.state.is_stalled() || status.state == State::NeedsApproval),
         None => ("on, but not reconciled yet".to_owned(), false),

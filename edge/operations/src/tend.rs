@@ -6,7 +6,7 @@ use belay_facts::ErrorCode;
 use belay_messages::{Level, Message, Recipient, SentMessages, Topic, deliver, deliver_about};
 use belay_policy::{PolicyStatus, State};
 use belay_report_model::{count, date_and_time, planned_duration};
-use belay_runner::{Clock, LeftRun, RunDir, lift_leftover_cordons, publish_worse, remove_leftover_pods};
+use belay_runner::{Clock, LeftRun, RunDir, lift_leftover_cordons, publish_regression_count, remove_leftover_pods};
 
 use crate::context::Context;
 use crate::error::Error;
@@ -17,8 +17,8 @@ use crate::runs::after_boot::continue_after_boot;
 use crate::runs::follow_up::{follow_up, recheck_changed};
 use crate::runs::notify::{reachable_recipients, show_failures};
 use crate::runs::since::nodes_of;
-use crate::runs::tending::{Followed, followed_run, open_run, rest_if_done};
-use crate::unattended::{Watchdog, foresee_pass, make_pass};
+use crate::runs::tending::{Followed, disable_timer_if_idle, followed_run, open_run};
+use crate::unattended::{Watchdog, make_pass, preview_reconciliation};
 use crate::weekly::make_due_drill;
 
 /// What `belay tend` did.
@@ -42,10 +42,10 @@ impl Tended {
 /// `show_status` gets the status of the policy as soon as it is known, because the remaining tasks may take long.
 pub async fn tend(context: &Context, mode: Mode, show_status: impl Fn(&PolicyStatus)) -> Result<Tended, Error> {
     ensure_root(context.node())?;
-    let is_enabled = context.state.auto().wants_passes();
+    let is_enabled = context.state.auto().are_scheduled_runs_enabled();
     let _watchdog = is_enabled.then(|| Watchdog::start(context.state.clone()));
     if mode == Mode::DryRun {
-        let (status, exit) = foresee_pass(context, true).await;
+        let (status, exit) = preview_reconciliation(context, true).await;
         show_status(&status);
         let advice = if is_enabled { "" } else { " The policy is off. To enable it: belay auto enable" };
         let says = format!("Nothing was changed (--dry-run).{advice}");
@@ -134,8 +134,8 @@ async fn run_tasks(context: &Context) -> Result<Tended, Error> {
         return Ok(tended);
     }
     let Some(Followed { run, .. }) = followed_run(context)? else {
-        rest_if_done(context);
-        let idle = if context.state.auto().wants_passes() {
+        disable_timer_if_idle(context);
+        let idle = if context.state.auto().are_scheduled_runs_enabled() {
             "nothing else is due"
         } else if context.state.weekly_drills()?.is_empty() {
             "there is nothing to do"
@@ -144,7 +144,7 @@ async fn run_tasks(context: &Context) -> Result<Tended, Error> {
         };
         return run_drill_if_due(context, &recipients, idle).await;
     };
-    publish_worse(&run.id(), &nodes_of(context, &run.plan()?), None).await;
+    publish_regression_count(&run.id(), &nodes_of(context, &run.plan()?), None).await;
     run_drill_if_due(context, &recipients, &format!("no follow-up of run {} is due yet", run.id())).await
 }
 
@@ -156,7 +156,7 @@ async fn make_due_follow_up(context: &Context, recipients: &[Recipient]) -> Resu
     let done = follow_up(context, &run, after, now).await;
     follow_ups.done.push(done.clone());
     run.keep_follow_ups(&follow_ups)?;
-    publish_worse(&run.id(), &nodes, u64::try_from(done.worse.len()).ok()).await;
+    publish_regression_count(&run.id(), &nodes, u64::try_from(done.worse.len()).ok()).await;
     let when = format!("{} after run {} ({})", planned_duration(after), run.id(), date_and_time(ended));
     let text = match done.worse.as_slice() {
         [] => format!("No regressions {when}"),
@@ -164,7 +164,7 @@ async fn make_due_follow_up(context: &Context, recipients: &[Recipient]) -> Resu
     };
     let text = done.noticed.iter().fold(text, |text, noticed| format!("{text}. Note: {noticed}"));
     deliver_about(context.state.path(), Topic::FollowUp, recipients, &message_about(&run.id(), &done, &text)).await;
-    rest_if_done(context);
+    disable_timer_if_idle(context);
     Ok(Some(Tended { follow_up: Some(done), ..Tended::saying(text) }))
 }
 

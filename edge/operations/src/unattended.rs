@@ -3,20 +3,20 @@
 mod announce;
 mod backups;
 mod hop;
-mod look;
 mod newer_plan;
+mod observe;
 mod open_run;
-mod pass;
 mod publish;
 mod reboot;
+mod reconciliation;
 mod request;
 mod source;
 mod stall;
 
 pub use announce::remove_metrics;
 pub use backups::{forget_retention, retention_here};
-pub use pass::foresee_pass;
-pub(crate) use pass::make_pass;
+pub(crate) use reconciliation::make_pass;
+pub use reconciliation::preview_reconciliation;
 pub use request::upgrade_by_settings;
 pub use source::Source;
 pub(crate) use stall::Watchdog;

@@ -11,7 +11,7 @@ use crate::operation::{Outcome, carry_out, prepare};
 use crate::prepared::{Ended, Prepared};
 use crate::request::{Mode, Request};
 use crate::root::ensure_root;
-use crate::runs::tending::rest_if_done;
+use crate::runs::tending::disable_timer_if_idle;
 
 const DRILL: Request = Request::Rehearse { release: None, from: None };
 
@@ -33,7 +33,7 @@ pub async fn begin(context: &Context) -> Result<Outcome, Error> {
 pub fn end(context: &Context) -> Result<(), Error> {
     ensure_root(context.node())?;
     note_drill(context, None)?;
-    rest_if_done(context);
+    disable_timer_if_idle(context);
     Ok(())
 }
 

@@ -30,7 +30,7 @@ impl Release {
 
     /// Like [`Self::components`], but only if that needs no unpacking.
     #[must_use]
-    pub fn kept_components(&self) -> Option<Components> {
+    pub fn cached_components(&self) -> Option<Components> {
         self.cache_entry()?.components
     }
 
@@ -51,15 +51,15 @@ async fn components_of(binary: &Path, digest: Digest) -> Option<Components> {
 
 /// What [`Release::components`] has found in a binary of the cache.
 #[must_use]
-pub fn kept_components(binary: &Path) -> Option<Components> {
+pub fn cached_components(binary: &Path) -> Option<Components> {
     read_cache_entry(binary)?.components
 }
 
 /// Returns what is cached about this binary's release: its components and its image list.
 #[must_use]
-pub fn kept_contents(binary: &Path) -> Contents {
+pub fn cached_contents(binary: &Path) -> Contents {
     let list = std::fs::read_to_string(binary.with_file_name("k3s-images.txt")).unwrap_or_default();
-    Contents::of_release(kept_components(binary).as_ref(), &image_list::parse(&list).unwrap_or_default())
+    Contents::of_release(cached_components(binary).as_ref(), &image_list::parse(&list).unwrap_or_default())
 }
 
 fn read_cache_entry(binary: &Path) -> Option<CacheEntry> {
@@ -164,9 +164,9 @@ mod tests {
             let found = release.components().await.unwrap();
             assert_eq!(found.etcd.as_deref(), Some(etcd));
             assert_eq!((found.runc.as_deref(), found.flannel.as_deref()), (Some("v1.4.2+dirty"), Some("0.28.4")));
-            assert_eq!(kept_contents(&release.path), Contents::of_release(Some(&found), &[TRAEFIK.to_owned()]));
-            assert_ne!(kept_contents(&release.path), Contents::of_release(Some(&found), &[]));
-            assert_eq!(kept_components(&release.path), Some(found));
+            assert_eq!(cached_contents(&release.path), Contents::of_release(Some(&found), &[TRAEFIK.to_owned()]));
+            assert_ne!(cached_contents(&release.path), Contents::of_release(Some(&found), &[]));
+            assert_eq!(cached_components(&release.path), Some(found));
             assert_eq!(components_of(&release.path, Digest::of(b"another")).await, None);
         }
     }

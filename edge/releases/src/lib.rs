@@ -26,7 +26,7 @@ pub use archive::Archive;
 pub use channel::{CHANNELS, resolve_channel};
 pub use channel_file::{ChannelFileError, read_channel_file};
 pub use channels::channels;
-pub use contents::{kept_components, kept_contents};
+pub use contents::{cached_components, cached_contents};
 pub use download::Download;
 pub use error::ReleaseError;
 pub use origin::Location;

@@ -24,7 +24,7 @@ pub type ApplicationResult = Result<String, String>;
 ///
 /// # Errors
 /// If a check needs the Kubernetes API, and Belay cannot access it through the node.
-pub async fn ask_own_checks(
+pub async fn run_application_checks(
     node: Option<&Destination>,
     checks: &[ApplicationCheck],
 ) -> Result<Vec<ApplicationResult>, RunError> {

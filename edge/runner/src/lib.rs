@@ -21,7 +21,7 @@ mod stored_copy;
 pub mod timer;
 mod vanished;
 
-pub use application_checks::{ApplicationResult, ask_own_checks};
+pub use application_checks::{ApplicationResult, run_application_checks};
 pub use belay_cluster::{
     Api, ClusterError, EnrolmentPod, Kubeconfig, KubeconfigError, PolicyObject, ensure_job, policy_definition,
 };
@@ -52,7 +52,7 @@ pub use run::abandon::abandon;
 pub use run::runner::{Host, Hosts, Outcome, Runner};
 pub use run::shutdown::shuts_down;
 pub use session::ServerNode;
-pub use since::{changed_since, gather_since, publish_worse, worse_than_before};
-pub use sites::own_cluster::{add_unwatched, leads_into_cluster};
+pub use since::{changed_since, gather_since, publish_regression_count, regressions_since_run};
+pub use sites::own_cluster::{add_unwatched, hosts_served_by_cluster};
 pub use stored_copy::{Identities, StoredCopy, Unopened, encryptor, read_recipients};
 pub use vanished::{Compared, compare_objects};

@@ -223,7 +223,7 @@ async fn works(api: &Api, version: Version, verdict: PodVerdict, pod: Option<&Ne
         // It may only be slow, or wait for the old pod to end. Its workload must stay as ready as any other.
         (PodVerdict::Late(why), _) if version == Version::Previous => Err(RestartOutcome::Untested(why)),
         (PodVerdict::Fails(why) | PodVerdict::Late(why), Some(pod)) => {
-            let log = api.last_words(&pod.name).await.map(|line| format!(". From its log: {line}"));
+            let log = api.failure_log_line(&pod.name).await.map(|line| format!(". From its log: {line}"));
             Err(RestartOutcome::Failed(why + &log.unwrap_or_default()))
         }
         (PodVerdict::Unknown(why) | PodVerdict::Fails(why) | PodVerdict::Late(why), _) => {

@@ -130,7 +130,7 @@ impl Session {
             name: plan.node().to_owned(),
             run: plan.id.clone(),
             lacks_api: cluster.server.is_some(),
-            is_member: target.way_back.is_of_member(),
+            is_member: target.way_back.has_shared_datastore(),
             has_etcd: target.datastore == DatastoreKind::Etcd,
             is_restored_together: plan.restore.as_ref().is_some_and(|source| source.together.is_some()),
             is_clone: plan.goal.is_on_clone(),

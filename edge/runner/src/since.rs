@@ -92,7 +92,7 @@ fn health_before(earlier: &[Earlier]) -> Option<HealthBaseline> {
 ///
 /// # Errors
 /// If the run cannot be read.
-pub fn worse_than_before(run: &RunDir, now: &ClusterFacts, except: &[&str]) -> Result<Vec<String>, RunError> {
+pub fn regressions_since_run(run: &RunDir, now: &ClusterFacts, except: &[&str]) -> Result<Vec<String>, RunError> {
     let earlier = Earlier::read_all(run)?;
     let is_included = |object: &UnhealthyObject| !except.contains(&object.name.as_str());
     let mut worse = Vec::new();
@@ -152,7 +152,7 @@ pub async fn gather_since(
 
 /// Reports the number of regressions since a run to its nodes, for Prometheus. With `None`, the nodes only refresh
 /// their own data. Errors are ignored.
-pub async fn publish_worse(run: &str, nodes: &[ServerNode], worse: Option<u64>) {
+pub async fn publish_regression_count(run: &str, nodes: &[ServerNode], worse: Option<u64>) {
     for node in nodes {
         if let Ok(mut link) = Link::open(&node.name, node.destination.as_ref()).await {
             let request = Request::Tell { run: run.to_owned(), api_gap: None, worse };

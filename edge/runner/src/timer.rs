@@ -19,7 +19,7 @@ const TIMER: &str = "belay.timer";
 /// This directory exists if systemd is process 1.
 const SYSTEMD: &str = "/run/systemd/system";
 /// How often `belay tend` is called.
-pub const PERIOD: Span = belay_checks::PASS_PERIOD;
+pub const PERIOD: Span = belay_checks::RECONCILIATION_INTERVAL;
 const AFTER_BOOT: Span = Span::seconds(10);
 const HEAD: &str = "# Written by Belay; removed when no scheduled work remains.\n\
                     [Unit]\nDescription=Belay scheduled runs for K3s upgrades\n";
@@ -36,9 +36,9 @@ pub fn switch_on(state: &Path, first: Span) -> Result<bool, RunError> {
 /// Switches the timer on, so that `belay tend` continues a run that reboots this machine.
 ///
 /// # Errors
-/// Like [`switch_on`] and [`ensure_lasting`].
+/// Like [`switch_on`] and [`ensure_survives_reboot`].
 pub fn switch_on_for_boot(state: &Path) -> Result<(), RunError> {
-    ensure_lasting(state)?;
+    ensure_survives_reboot(state)?;
     write_units(state, AFTER_BOOT, PERIOD).map(drop)
 }
 
@@ -46,7 +46,7 @@ pub fn switch_on_for_boot(state: &Path) -> Result<(), RunError> {
 ///
 /// # Errors
 /// If a reboot would remove this binary or its state.
-pub fn ensure_lasting(state: &Path) -> Result<(), RunError> {
+pub fn ensure_survives_reboot(state: &Path) -> Result<(), RunError> {
     let helper = std::env::var_os("BELAY_HELPER").map(PathBuf::from);
     let paths = [std::env::current_exe().ok(), helper, std::path::absolute(state).ok()];
     let is_lost_at_reboot = |path: &PathBuf| ["/tmp", "/run", "/dev/shm"].iter().any(|top| path.starts_with(top));
@@ -57,7 +57,7 @@ fn write_units(state: &Path, first: Span, period: Span) -> Result<bool, RunError
     if !can_manage_units() {
         return Ok(false);
     }
-    let has_policy_schedule = StateDir::new(state).auto().wants_passes();
+    let has_policy_schedule = StateDir::new(state).auto().are_scheduled_runs_enabled();
     if !has_policy_schedule && serves_policy_elsewhere(state) {
         return Err(RunError::TimerTaken);
     }

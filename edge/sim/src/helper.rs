@@ -17,16 +17,16 @@ use crate::node_run::{NodeEvent, NodeRecord, NodeRun, Op, Proof};
 use crate::world::ManualStart;
 use crate::{Group, Invariant, SimDisk, Station, World, places};
 
-mod alone;
-mod back;
 mod effects;
 mod fence;
 mod forward;
+mod rollback;
+mod watchdog;
 
-pub use alone::{guard, recover};
 pub(crate) use fence::parse_fence;
 pub use fence::renew;
 use fence::{admit, write_fence};
+pub use watchdog::{guard, recover};
 
 /// One request to the node. A twin of `belay_wire::Mutation`.
 #[derive(Clone, Debug)]

@@ -362,7 +362,7 @@ fn losses(world: &mut World, coordinator: &Coordinator, state: EndState) {
     let restores = world.shape.restores_data();
     let reported: BTreeSet<u32> =
         coordinator.lost(if state == EndState::Committed { StepKind::Restore } else { StepKind::PutBack });
-    let has_fallen = matches!(coordinator.state.turn(), Some((Reached::SwappedBack, _)));
+    let has_fallen = matches!(coordinator.state.rollback_decision(), Some((Reached::SwappedBack, _)));
     if world.is_binary_only() && !has_fallen && !missing.is_empty() {
         return world.violate(Invariant::NothingLost, format!("{state} without a fallback, and {missing:?} are gone"));
     }

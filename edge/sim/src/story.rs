@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_engine::{EndState, Event, MAX_RESUMES, MAX_TRIES, ProbeState, Record, TurnCause};
+use belay_engine::{EndState, Event, MAX_RESUMES, MAX_TRIES, ProbeState, Record, RollbackCause};
 use belay_plan::{NodePlan, Reached, Step, StepKind};
 use belay_steps::Idempotence;
 
@@ -111,7 +111,7 @@ impl Story {
     /// The node says that the new version has run, whoever started it. The way back must begin from there.
     fn learn(&mut self, plan: &NodePlan, step: &str, proof: &serde_json::Value) {
         let ran = belay_steps::stored::has_new_version_run(proof);
-        if ran && self.turn == Some(Reached::Stopped) && plan.has_second_way_back_from(Reached::Started) {
+        if ran && self.turn == Some(Reached::Stopped) && plan.has_second_rollback_from(Reached::Started) {
             self.turn = Some(Reached::Started);
             let before = self.current_steps(plan).into_iter().take_while(|other| other.id != step);
             self.done.extend(before.map(|other| other.id));
@@ -188,7 +188,7 @@ impl Story {
         violated.map(|invariant| (invariant, format!("{id} is out of order")))
     }
 
-    fn turned(&mut self, plan: &NodePlan, reached: Reached, cause: &TurnCause) -> Option<(Invariant, String)> {
+    fn turned(&mut self, plan: &NodePlan, reached: Reached, cause: &RollbackCause) -> Option<(Invariant, String)> {
         let begun = |kind| self.begun.contains(&kind);
         let least = if begun(StepKind::Start) || begun(StepKind::Restore) {
             Reached::Started
@@ -208,7 +208,7 @@ impl Story {
         if is_first_turn && reached < least && !was_released {
             return Some((Invariant::IntentFirst, format!("it turns at {reached:?}, and {least:?} was begun")));
         }
-        let max_turns = 1 + u32::from(plan.has_second_way_back_from(Reached::Started));
+        let max_turns = 1 + u32::from(plan.has_second_rollback_from(Reached::Started));
         (self.turns > max_turns).then(|| (Invariant::Budgets, format!("it turned {} times", self.turns)))
     }
 }

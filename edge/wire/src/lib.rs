@@ -27,7 +27,7 @@ pub use guard::GuardReport;
 pub use hook::{HookCall, HookInput, HookState};
 pub use later::LaterVersion;
 pub use leftover::{Leftover, LeftoverKind};
-pub use load::LoadLook;
+pub use load::LoadSample;
 pub use port::{PortClosed, PortHistory};
 pub use relay::Relay;
 pub use reply::{

@@ -12,7 +12,7 @@ use belay_steps::{DirectoryState, Fault, LocalVolumes, LostObject, StepKind};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Abandonment, Credentials, Earlier, GuardReport, LaterVersion, Leftover, LoadLook, PortHistory, Restorable,
+    Abandonment, Credentials, Earlier, GuardReport, LaterVersion, Leftover, LoadSample, PortHistory, Restorable,
     StartupWork,
 };
 
@@ -93,7 +93,7 @@ pub enum Reply {
         later: Option<LaterVersion>,
     },
     Port(PortHistory),
-    Load(Vec<LoadLook>),
+    Load(Vec<LoadSample>),
     /// `None` if no run is open on this node.
     Held(Option<Held>),
     /// The unchanged file, or `None` if the node has no record of the run.

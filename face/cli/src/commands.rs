@@ -28,7 +28,7 @@ mod watch;
 use std::path::PathBuf;
 
 use belay_facts::Destination;
-use belay_operations::{Context, Error, Exit, Inventory, operate, remove_left_clone, write_facts_for_planner};
+use belay_operations::{Context, Error, Exit, Inventory, operate, remove_leftover_clone, write_facts_for_planner};
 use belay_runner::{StateDir, has_k3s_service};
 
 use crate::args::{Args, Command, ConfigArgs, ConfigCommand, Output};
@@ -53,7 +53,7 @@ pub async fn run(args: Args) -> Result<Exit, Error> {
     let state = args.state.map_or_else(StateDir::of_this_user, StateDir::new);
     let node = node.map(|node| belay_operations::enrolment::with_own_key(&state, node));
     let context = &Context::new(state, node, &Terminal);
-    remove_left_clone().await;
+    remove_leftover_clone().await;
     let (request, mode) = match args.command {
         Command::Upgrade(args) => args.request(std::io::IsTerminal::is_terminal(&std::io::stdin()))?,
         Command::Apply(args) => args.request(),

@@ -21,14 +21,14 @@ pub mod follow;
 mod live;
 pub mod meter;
 mod phrases;
-mod told;
+mod record_lines;
 
 #[cfg(test)]
 mod tests;
 
 use api::ApiWatch;
 use live::Live;
-use told::RecordLines;
+use record_lines::RecordLines;
 
 /// How long a step may run without output before the plain display prints what it is doing.
 const QUIET: Duration = Duration::from_secs(30);

@@ -57,10 +57,10 @@ pub fn cluster_plan_text(plan: &Plan, style: Style) -> String {
 
 /// Describes how an upgrade of several servers affects the API, and where its point of no return is.
 fn about_several_servers(plan: &Plan) -> Vec<String> {
-    let members = || plan.nodes.iter().filter(|node| node.way_back.class.is_of_member());
+    let members = || plan.nodes.iter().filter(|node| node.way_back.class.has_shared_datastore());
     let all_run_api_and_etcd = members().all(|node| node.has_api() && node.way_back.class != RollbackMode::External);
     // An agent may host the database, so rebooting it can take the API down too.
-    let may_affect_api = |node: &&NodePlan| node.way_back.class.is_of_member() || node.goal == Goal::Reboot;
+    let may_affect_api = |node: &&NodePlan| node.way_back.class.has_shared_datastore() || node.goal == Goal::Reboot;
     let with_downtime: Vec<&NodePlan> =
         plan.nodes.iter().filter(may_affect_api).filter(|node| node.expect.api_gap != Span::ZERO).collect();
     let gap = with_downtime.iter().map(|node| node.expect.api_gap).max().map(planned_duration);

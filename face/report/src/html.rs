@@ -19,11 +19,11 @@ mod posture;
 mod preview;
 mod rehearsal;
 mod risks;
-mod sites;
+mod rollback;
+mod routes;
 mod steps;
 mod timeline;
 mod value;
-mod way_back;
 
 /// The style sheet. It is part of the page, so that the report is a single file.
 const STYLE: &str = include_str!("html/look.css");
@@ -58,7 +58,7 @@ pub fn html(report: &Report) -> String {
                         (nodes::details(report))
                     }
                     (posture::posture(report))
-                    (sites::sites(report))
+                    (routes::sites(report))
                     (changes::follow_ups(report))
                     (facts::facts(report))
                     (preview::preview(report))
@@ -84,8 +84,8 @@ fn course(report: &NodeReport, rehearsal: Option<&belay_facts::Rehearsal>) -> Ma
         (steps::steps(report))
         (gates::gates(report))
         (changes::changes(report))
-        (way_back::lost(report))
-        (way_back::receipt(report))
+        (rollback::lost(report))
+        (rollback::receipt(report))
         (journal::log(report))
     }
 }

@@ -19,7 +19,7 @@ pub(crate) fn downtime(report: &Report) -> String {
     }
     let is_finished = matches!(report.state(), Some(EndState::Committed | EndState::Restored));
     let api = match (report.single_server(), &report.client_gap) {
-        (Some(server), _) if server.way_back.class.is_of_member() => {
+        (Some(server), _) if server.way_back.class.has_shared_datastore() => {
             Some(format!("API of {} {}", server.node, total(&server.api)))
         }
         (Some(server), _) => Some(format!("API {}", total(&server.api))),
@@ -49,7 +49,7 @@ pub(crate) fn downtime(report: &Report) -> String {
         let time = match site.away {
             // Routes are probed too rarely to rule out a short failure.
             Span::ZERO => measured(Span::ZERO, false),
-            away => measured(away, sites_text::unwatched_time(report).is_none()),
+            away => measured(away, routes_text::unwatched_time(report).is_none()),
         };
         match report.sites.len() {
             _ if site.is_worse() => format!("{site} still down"),

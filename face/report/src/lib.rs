@@ -32,11 +32,11 @@ mod rehearsal_text;
 mod restarts_text;
 mod route_dot;
 mod route_text;
+mod routes_text;
 mod rule_text;
 mod rules_text;
 mod run_list;
 mod since_text;
-mod sites_text;
 mod software_text;
 mod status_text;
 mod style;
@@ -49,8 +49,9 @@ pub use api_users_text::{api_users_text, folder_text};
 pub use belay_report_model::{
     ApiGap, Attempt, ClientGap, Direction, Disturbed, EndReport, FactRow, FactsReport, Found, GateReport,
     JournalReport, LaterReport, Lost, LostObject, NodePosture, NodeReport, Noted, OutageReport, Receipt, Report,
-    ResumeReport, SavedObjects, StepOutcome, StepReport, TurnReport, Vanished, clock, count, date_and_time, duration,
-    end_name, measured_run, names, planned_duration, proof_summary, restore_effects, size, step_failure, title,
+    ResumeReport, RollbackReport, SavedObjects, StepOutcome, StepReport, Vanished, clock, count, date_and_time,
+    duration, end_name, measured_run, names, planned_duration, proof_summary, restore_effects, size, step_failure,
+    title,
 };
 pub use check::{CheckReport, check_junit, check_markdown, check_sarif};
 pub use check_verdict::{CheckVerdict, Tally, api_scope_markdown, needs_node_text};

@@ -79,7 +79,7 @@ fn steps(report: &NodeReport) -> String {
 
 fn nodes(report: &Report) -> String {
     let rows = report.nodes.iter().map(|node| {
-        let (name, took) = (cell(&node.node), node.turn_took().map(duration).unwrap_or_default());
+        let (name, took) = (cell(&node.node), node.work_duration().map(duration).unwrap_or_default());
         format!("| {name} | {} | {} | {} | {took} |\n", node.from, node.to, node.result_name())
     });
     std::iter::once("| node | from | to | result | took |\n|---|---|---|---|--:|\n".to_owned()).chain(rows).collect()

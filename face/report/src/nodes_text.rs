@@ -32,7 +32,7 @@ pub(crate) fn table(report: &Report, style: Style) -> String {
             _ => format!("{} → {}", node.from, node.to),
         };
         let mut parts = vec![format!("{name} {change}"), node.result_name().to_owned()];
-        parts.extend(node.turn_took().map(duration));
+        parts.extend(node.work_duration().map(duration));
         parts.extend(
             node.disturbed
                 .as_ref()

@@ -10,8 +10,8 @@ use crate::changes_text::changes_text;
 use crate::dns_text::dns_sentence;
 use crate::posture_text::posture_text;
 use crate::rehearsal_text::{both_starts, rehearsal_text};
+use crate::routes_text::sites_text;
 use crate::since_text::follow_ups_text;
-use crate::sites_text::sites_text;
 use crate::summary_text::{next_text, summary_text};
 use crate::{Mark, Style, count, date_and_time, duration, nodes_text};
 

@@ -19,7 +19,7 @@ pub fn advisory_balance(facts: &Facts, edge: &VersionChange, knowledge: &Knowled
 
 /// Returns the same balance after the run, based on what the cluster ran `before` and `after` it.
 #[must_use]
-pub fn advisories_seen(
+pub fn advisory_balance_after_run(
     (before, after): (&Facts, &Facts),
     edge: &VersionChange,
     knowledge: &Knowledge,

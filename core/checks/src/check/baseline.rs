@@ -33,7 +33,7 @@ struct KnownFinding {
 fn evidence_in_files(finding: &Finding) -> BTreeSet<String> {
     // An absolute path is a file on a node.
     let is_in_repository =
-        |evidence: &&String| Finding::place_in_evidence(evidence).is_some_and(|(file, _)| !file.starts_with('/'));
+        |evidence: &&String| Finding::location_in_evidence(evidence).is_some_and(|(file, _)| !file.starts_with('/'));
     let without_line = |evidence: &String| evidence.rsplit_once(':').map(|(before, _)| before.to_owned());
     finding.evidence.iter().filter(is_in_repository).filter_map(without_line).collect()
 }

@@ -38,7 +38,7 @@ impl Finding {
     /// Returns the file and line if the evidence ends with a location, such as `(/etc/rancher/k3s/config.yaml:3)` on a node, or
     /// `(deploy/web.yaml:3)` relative to the directory in which the user ran Belay.
     #[must_use]
-    pub fn place_in_evidence(evidence: &str) -> Option<(&str, u32)> {
+    pub fn location_in_evidence(evidence: &str) -> Option<(&str, u32)> {
         let inner = evidence.strip_suffix(')')?;
         let mut depth = 1_u32;
         // The file name may contain parentheses, so search for the one that matches the closing parenthesis.
@@ -94,7 +94,7 @@ pub fn blocks(findings: &[Finding]) -> bool {
 
 /// Whether findings block only because facts are missing.
 #[must_use]
-pub fn only_lack_facts(findings: &[Finding]) -> bool {
+pub fn blocked_only_by_missing_facts(findings: &[Finding]) -> bool {
     // Retrying does not help if the information is missing from the tables.
     let may_be_read =
         |it: &Finding| it.verdict == Verdict::Unknown && it.missing.first().is_none_or(|fact| !is_from_tables(fact));
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn a_file_with_a_line_is_a_place_but_an_address_is_not() {
-        let place = Finding::place_in_evidence;
+        let place = Finding::location_in_evidence;
         assert_eq!(place("x (/etc/rancher/k3s/config.yaml:3)"), Some(("/etc/rancher/k3s/config.yaml", 3)));
         assert_eq!(place("x, now policy/v1 (git/a (b).yaml:3)"), Some(("git/a (b).yaml", 3)));
         assert_eq!(place("x (deploy/a b.YAML:12)"), Some(("deploy/a b.YAML", 12)));

@@ -3,7 +3,7 @@
 use belay_checks::AdvisoryComponent::{self, Containerd, Coredns, Etcd, Flannel, K3s, Kubernetes, Runc, Traefik};
 use belay_checks::{
     Acceptance, AdvisoryBalance, Components, Contents, CountedAdvisory, Knowledge, OsvRecord, Severity,
-    advisories_seen, advisory_balance, check,
+    advisory_balance, advisory_balance_after_run, check,
 };
 use serde_json::{Value as Json, json};
 
@@ -182,7 +182,12 @@ fn after_a_run_only_what_has_really_changed_closes_an_advisory() {
     };
     let before = with("3.6.9");
     let seen = |tag| {
-        advisories_seen((&before.facts(), &with(tag).facts()), &before.edge, knowledge(), "2026-09-01".parse().unwrap())
+        advisory_balance_after_run(
+            (&before.facts(), &with(tag).facts()),
+            &before.edge,
+            knowledge(),
+            "2026-09-01".parse().unwrap(),
+        )
     };
     assert_eq!(ids(&seen("3.6.9").closes), [""; 0]);
     let arrived = seen("3.7.1");

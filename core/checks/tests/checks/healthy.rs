@@ -1,6 +1,6 @@
 //! Healthy clusters that a rule once blocked, and what Belay says of a fact that it could not read.
 
-use belay_checks::{Operation, Verdict, VersionChange, blocks, check_for, only_lack_facts};
+use belay_checks::{Operation, Verdict, VersionChange, blocked_only_by_missing_facts, blocks, check_for};
 use serde_json::{Value as Json, json};
 
 use crate::fixture::{Fixture, knowledge, merge, policy, read};
@@ -60,9 +60,9 @@ fn a_missing_fact_has_its_own_cause_and_fix() {
     let fixture = Fixture::patched(patch.clone());
     let found = fixture.finding("belay-bootstrap-files-newer").unwrap();
     assert_eq!([&found.evidence[1], &found.fix], ["it was busy", "Check again."]);
-    assert!(only_lack_facts(&fixture.check()));
+    assert!(blocked_only_by_missing_facts(&fixture.check()));
     patch["node"]["cgroup"] = json!("v1");
-    assert!(!only_lack_facts(&Fixture::patched(patch).check()));
+    assert!(!blocked_only_by_missing_facts(&Fixture::patched(patch).check()));
 }
 
 #[test]

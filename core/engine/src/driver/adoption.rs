@@ -51,7 +51,7 @@ impl Driver {
         self.lost_connections = 0;
         self.adoption = Some(Adoption {
             history,
-            was_rolling_back: state.turn().is_some(),
+            was_rolling_back: state.rollback_decision().is_some(),
             has_adopted_decisions: false,
             has_noted_watchdog: false,
             undo: None,

@@ -5,7 +5,7 @@ use belay_plan::{NodePlan, Reached, Step, StepKind};
 use serde_json::Value;
 
 use super::{RunState, StepState};
-use crate::{Event, MAX_TRIES, ProbeState, TurnCause};
+use crate::{Event, MAX_TRIES, ProbeState, RollbackCause};
 
 /// A node's history of a run, from its own journal. The node may have acted on its own, or for another coordinator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl RunState {
     pub fn adopted_turn(&self, plan: &NodePlan, history: &NodeHistory) -> Option<Event> {
         match self.turn_from_history(plan, history)? {
             // A run that cannot roll back continues from the node's current state.
-            Event::Turn { reached, .. } if !plan.can_go_back_from(reached) => None,
+            Event::Turn { reached, .. } if !plan.can_roll_back_from(reached) => None,
             event => Some(event),
         }
     }
@@ -63,7 +63,7 @@ impl RunState {
             let why = history.guard.clone().unwrap_or_else(|| reason.to_owned());
             Event::Turn {
                 reached,
-                cause: TurnCause { asked: self.asked(), ..TurnCause::new(ErrorCode::Interrupted, why) },
+                cause: RollbackCause { asked: self.asked(), ..RollbackCause::new(ErrorCode::Interrupted, why) },
             }
         };
         let Some((from, _)) = &self.turn else {
@@ -73,7 +73,7 @@ impl RunState {
             }
             let reached_in_journal = self.reached(plan);
             // The watchdog rolls back only while that is possible, so the node never received the request that makes it impossible.
-            let reached = if history.turned && !plan.can_go_back_from(reached_in_journal) {
+            let reached = if history.turned && !plan.can_roll_back_from(reached_in_journal) {
                 history.reached()
             } else {
                 reached_in_journal.max(history.reached())
@@ -90,8 +90,8 @@ impl RunState {
             let reason = "the rollback had started on the node before the Belay process was killed";
             return (is_rolling_back && reached > Reached::Prepared).then(|| turn(reached, reason));
         };
-        let knows_second_rollback = history.turned && history.class == plan.class_from(Reached::SwappedBack);
-        let has_second_rollback = plan.has_second_way_back_from(*from) && (knows_second_rollback || history.put_back);
+        let knows_second_rollback = history.turned && history.class == plan.rollback_mode_from(Reached::SwappedBack);
+        let has_second_rollback = plan.has_second_rollback_from(*from) && (knows_second_rollback || history.put_back);
         let reason = "restoring the rollback copy had been requested or completed before the run was resumed";
         has_second_rollback.then(|| turn(Reached::SwappedBack, reason))
     }

@@ -5,7 +5,7 @@ mod plans;
 
 use belay_engine::{
     Act, Answer, Circumstances, ClusterEnd, Command, Driver, EndState, Event, Fault, FaultKind, Halt, NodeStates,
-    Permit, ProbeState, Record, RunState, TurnCause, cluster_end, is_turn_near, permit,
+    Permit, ProbeState, Record, RollbackCause, RunState, cluster_end, is_upgraded_soon, permit,
 };
 use belay_facts::Span;
 use belay_plan::{NodePlan, Plan, Reached, RollbackMode, StepKind};
@@ -51,7 +51,7 @@ impl NodeRun {
             }
             Act::Take(step) | Act::Confirm(step) => {
                 taken = Some(step.kind);
-                let is_back = state.turn().is_some();
+                let is_back = state.rollback_decision().is_some();
                 let may_fail = !is_back && self.fails_at.contains(&step.kind);
                 let kind = if step.kind == StepKind::Reboot { FaultKind::Refused } else { FaultKind::Failed };
                 let fault = Fault::new(kind, "test");
@@ -127,7 +127,8 @@ fn play_and_watch(plan: &Plan, choices: &[u8], mut watch: impl FnMut(&NodeStates
             continue;
         }
         let allowed = permit(plan, &states, &node);
-        let faults = states.values().filter_map(|state| state.turn()).filter(|(_, cause)| cause.fault.is_some());
+        let faults =
+            states.values().filter_map(|state| state.rollback_decision()).filter(|(_, cause)| cause.fault.is_some());
         let causes: Vec<&str> = faults.map(|(_, cause)| cause.why.as_str()).collect();
         if let (Permit::GoBack { why }, false) = (&allowed, causes.is_empty()) {
             assert!(
@@ -137,7 +138,7 @@ fn play_and_watch(plan: &Plan, choices: &[u8], mut watch: impl FnMut(&NodeStates
         }
         let mut state = states.remove(&node).unwrap();
         let taken = run.proceed(&mut state, &allowed, choice.is_some_and(|choice| choice > 250));
-        let forward = state.turn().is_none();
+        let forward = state.rollback_decision().is_none();
         states.insert(node.clone(), state);
         watch(&states);
         if taken == Some(StepKind::Stop) && forward {
@@ -200,7 +201,9 @@ fn a_server_that_cannot_roll_back_continues_when_an_agent_halts() {
     play_and_watch(&plan, &[], |states| {
         if states["n1"].has_begun("n1.restore") && states["n1"].end().is_none() {
             let (mut states, agent) = (states.clone(), plan.node("a1").unwrap());
-            let Some(Command::Turn { reached, cause }) = states["a1"].ask_back(agent, &Halt::CtrlC) else { panic!() };
+            let Some(Command::Turn { reached, cause }) = states["a1"].request_rollback(agent, &Halt::CtrlC) else {
+                panic!()
+            };
             record(agent, states.get_mut("a1").unwrap(), Event::Turn { reached, cause });
             assert_eq!(permit(&plan, &states, "n1"), Permit::Go);
             seen += 1;
@@ -246,7 +249,7 @@ fn a_server_that_could_not_go_back_is_not_called_restored() {
     plan.way_back.class = RollbackMode::LastMember;
     let (from, to) = (plan.from.clone(), plan.to.clone());
     record(&plan, &mut state, Event::Open { plan: plan.digest, from, to, by: "test".into(), belay: "0".into() });
-    let cause = TurnCause { asked: true, ..TurnCause::new(belay_facts::ErrorCode::RolledBack, String::new()) };
+    let cause = RollbackCause { asked: true, ..RollbackCause::new(belay_facts::ErrorCode::RolledBack, String::new()) };
     record(&plan, &mut state, Event::Turn { reached: Reached::Started, cause });
     let next = state.next(&plan);
     assert!(matches!(next, Command::End { state: EndState::NeedsHuman, .. }), "{next:?}");
@@ -270,7 +273,7 @@ fn a_turn_is_near_when_the_agent_before_has_started_and_never_after_a_server() {
     let plan = made();
     play_and_watch(&plan, &[], |states| {
         let has_started = |node: &str| states[node].is_done(&format!("{node}.start"));
-        let near = ["n1", "a1", "a2", "a3"].map(|node| is_turn_near(&plan, states, node));
+        let near = ["n1", "a1", "a2", "a3"].map(|node| is_upgraded_soon(&plan, states, node));
         assert_eq!(near, [false, false, has_started("a1"), has_started("a2")]);
     });
 }
@@ -279,8 +282,8 @@ fn a_turn_is_near_when_the_agent_before_has_started_and_never_after_a_server() {
 fn after_a_no_nobody_new_is_stopped_and_all_are_healthy() {
     let (forward, back) = (made(), made_back());
     let refused = std::cell::Cell::new(0);
-    proptest!(ProptestConfig::with_cases(300), |(goes_back: bool, choices in proptest::collection::vec(any::<u8>(), 0..900))| {
-        let (states, end) = play(if goes_back { &back } else { &forward }, &choices);
+    proptest!(ProptestConfig::with_cases(300), |(is_rolling_back: bool, choices in proptest::collection::vec(any::<u8>(), 0..900))| {
+        let (states, end) = play(if is_rolling_back { &back } else { &forward }, &choices);
         let committed = states.values().filter(|state| state.end() == Some(EndState::Committed)).count();
         let expected = match committed {
             4 => ClusterEnd::Whole(EndState::Committed),

@@ -2,7 +2,7 @@
 
 use crate::model;
 
-use belay_engine::{Event, NodeHistory, ProbeState, Record, RunState, TurnCause};
+use belay_engine::{Event, NodeHistory, ProbeState, Record, RollbackCause, RunState};
 use belay_plan::{NodePlan, Reached, RollbackMode, StepKind};
 use model::{binary, made};
 use serde_json::json;
@@ -76,7 +76,7 @@ fn a_resume_takes_over_a_put_back_even_if_the_node_did_not_know_of_the_turn() {
     let plan = binary();
     for history in [&without_turn, &with_turn] {
         let mut run = OpenRun::new(&plan, StepKind::Gate);
-        let cause = TurnCause::new(belay_facts::ErrorCode::Interrupted, "t");
+        let cause = RollbackCause::new(belay_facts::ErrorCode::Interrupted, "t");
         run.record(Event::Turn { reached: Reached::Started, cause });
         assert_eq!(run.adopt(history), (vec![Reached::SwappedBack], Some(json!(["web"]))));
     }

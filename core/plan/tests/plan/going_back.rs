@@ -1,7 +1,7 @@
 //! Tests the plans that take a cluster back, and each reason to refuse one.
 
 use belay_facts::{DatastoreKind, Facts};
-use belay_plan::{GoingBack, NodePlan, Plan, Refusal, StepKind, nodes_to_roll_back};
+use belay_plan::{NodePlan, Plan, Refusal, RollbackPlanner, StepKind, nodes_to_roll_back};
 
 use crate::given::cluster::{AGENTS, NEW, OLD, REVISIONS, backup, facts, going_back, upgrade};
 
@@ -19,7 +19,7 @@ fn roll_back(run: &Plan, now: &Facts, without: &[&str]) -> Result<Vec<String>, R
 }
 
 /// The restore of three servers, after `change`.
-fn restore(change: impl FnOnce(&mut GoingBack), without: &[&str]) -> Result<(Plan, GoingBack), Refusal> {
+fn restore(change: impl FnOnce(&mut RollbackPlanner), without: &[&str]) -> Result<(Plan, RollbackPlanner), Refusal> {
     let mut back = going_back(3, &AGENTS);
     change(&mut back);
     let members = back.adopt_earlier_nodes(&backup(3), &names(without))?;
@@ -107,7 +107,7 @@ fn the_backup_of_the_present_and_the_copies_are_steps_of_a_restore() {
     assert_eq!((Plan::from_yaml(&plan.to_yaml().unwrap()).unwrap(), back.warnings), (plan, vec![]));
 }
 
-fn without_api(back: &mut GoingBack, is_etcd_healthy: Option<bool>) {
+fn without_api(back: &mut RollbackPlanner, is_etcd_healthy: Option<bool>) {
     back.facts.cluster = None;
     back.facts.nodes[0].datastore.as_mut().unwrap().etcd.as_mut().unwrap().healthy = is_etcd_healthy;
 }
@@ -128,7 +128,7 @@ fn a_cluster_that_does_not_serve_is_restored_without_a_backup_and_says_so() {
 
 #[test]
 fn a_server_that_cannot_be_the_member_in_the_backup_is_refused() {
-    let refusal = |change: fn(&mut GoingBack)| restore(change, &[]).unwrap_err();
+    let refusal = |change: fn(&mut RollbackPlanner)| restore(change, &[]).unwrap_err();
     assert!(
         matches!(refusal(|back| back.facts.nodes[2].name = "n4".into()), Refusal::JoinedLater(node) if node == "n4")
     );
@@ -163,7 +163,7 @@ fn no_restore_splits_the_cluster() {
 #[test]
 fn data_go_back_only_on_a_single_server_that_still_has_the_release() {
     let takes = |servers, now| {
-        GoingBack { facts: facts(servers, now), ..going_back(servers, &AGENTS) }
+        RollbackPlanner { facts: facts(servers, now), ..going_back(servers, &AGENTS) }
             .takes_data_back(&Vec::from_iter(&upgrade(servers, false).nodes))
     };
     assert_eq!([takes(1, NEW), takes(1, OLD), takes(3, NEW)], [true, false, false]);

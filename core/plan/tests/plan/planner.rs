@@ -220,11 +220,11 @@ fn class_binary_has_a_second_way_back_with_other_step_ids() {
     let ids = |reached| plan.inverse(reached).into_iter().map(|step| step.id).collect::<Vec<_>>();
     let (first, second) = (ids(Reached::Started), ids(Reached::SwappedBack));
     assert!(second.iter().all(|id| !first.contains(id) && plan.any_step(id).is_some()), "{first:?} {second:?}");
-    assert!(plan.has_second_way_back_from(Reached::Started) && !plan.has_second_way_back_from(Reached::SwappedBack));
+    assert!(plan.has_second_rollback_from(Reached::Started) && !plan.has_second_rollback_from(Reached::SwappedBack));
     // Class `keep` has no second way back.
     let keep = made();
     assert_eq!(keep.inverse(Reached::SwappedBack), []);
-    assert!(Reached::ALL.into_iter().all(|reached| !keep.has_second_way_back_from(reached)));
+    assert!(Reached::ALL.into_iter().all(|reached| !keep.has_second_rollback_from(reached)));
 }
 
 #[test]
@@ -254,7 +254,7 @@ fn the_data_stays_by_default_unless_the_earlier_version_may_be_unable_to_read_it
             other => other.unwrap().lint().iter().map(ToString::to_string).collect(),
         };
         assert_eq!(found, obstacle);
-        let class = belay_plan::default_class(&facts, &request);
+        let class = belay_plan::default_rollback_mode(&facts, &request);
         assert_eq!(class == RollbackMode::Binary, obstacle.is_empty());
         assert!(plan(&facts, &[], &PlanRequest { class, ..request }).unwrap().way_back.why.contains(obstacle));
     }

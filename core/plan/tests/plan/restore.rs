@@ -135,7 +135,7 @@ fn a_restore_over_an_unreadable_server_makes_no_backup_and_cannot_go_back() {
         assert_eq!(kinds, [Fence, Stage, Rebuild, Stop, Restore, Start, Gate, Soak, Commit]);
         let back = |reached| plan.inverse(reached).iter().map(|step| step.kind).collect::<Vec<_>>();
         assert_eq!((back(Reached::Prepared), back(Reached::Stopped)), (vec![Cleanup], vec![Cleanup]));
-        assert_eq!((back(Reached::Started), plan.can_go_back_from(Reached::Started)), (vec![], false));
+        assert_eq!((back(Reached::Started), plan.can_roll_back_from(Reached::Started)), (vec![], false));
         assert_eq!(
             plan.preconditions.touched[0].name, facts.nodes[0].name,
             "the present name of the node, not the earlier one"

@@ -80,7 +80,7 @@ fn only_the_last_server_with_an_old_etcd_has_no_way_back_after_its_start() {
     let last = plan.node("n1").unwrap();
     assert_eq!(last.way_back.point_of_no_return.as_deref(), Some("start"));
     assert!(last.way_back.why.contains("etcd 3.7"), "{}", last.way_back.why);
-    assert!(last.can_go_back_from(Reached::Stopped) && !last.can_go_back_from(Reached::Started));
+    assert!(last.can_roll_back_from(Reached::Stopped) && !last.can_roll_back_from(Reached::Started));
     assert_eq!(plan.lint(), []);
 
     // Another tool has upgraded two servers already. The third one is still the last.

@@ -33,13 +33,13 @@ pub enum Trouble {
 impl Trouble {
     /// Whether the problem often resolves by itself, so that no notification is sent.
     #[must_use]
-    pub const fn may_pass(&self) -> bool {
+    pub const fn is_transient(&self) -> bool {
         matches!(self, Self::NotReady | Self::NoAddress | Self::NoAnswer(_))
     }
 
     /// Whether the pod has not touched `authorized_keys`.
     #[must_use]
-    pub const fn came_before_the_line(&self) -> bool {
+    pub const fn left_authorized_keys_unchanged(&self) -> bool {
         matches!(self, Self::PodRefused(_) | Self::NoImage { .. } | Self::Forbidden(_))
     }
 

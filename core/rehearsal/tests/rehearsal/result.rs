@@ -62,7 +62,7 @@ fn run(plan: &NodePlan, at: &str, fault: Option<FaultKind>) -> (Rehearsal, Strin
         let state = RunState::replay(plan, &records).unwrap();
         let command = match state.next(plan) {
             Command::Do { step, .. } if step.id == format!("clone.{at}") && fault.is_none() => {
-                state.ask_back(plan, &Halt::CtrlC).unwrap()
+                state.request_rollback(plan, &Halt::CtrlC).unwrap()
             }
             command => command,
         };

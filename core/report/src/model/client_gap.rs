@@ -50,7 +50,7 @@ pub(super) fn client_gap(nodes: &[NodeReport]) -> Option<ClientGap> {
     for server in &servers {
         for outage in outages(server) {
             // A single server has no failover, and one of two servers has no quorum alone.
-            if !server.way_back.class.is_of_member() || server.expect.api_gap != Span::ZERO {
+            if !server.way_back.class.has_shared_datastore() || server.expect.api_gap != Span::ZERO {
                 periods.push(outage);
                 continue;
             }

@@ -56,7 +56,7 @@ impl Serialize for NodeReport {
         map.serialize_entry("result", &self.state())?;
         map.serialize_entry("why", self.why())?;
         fields!(map, self: took);
-        map.serialize_entry("turn-took", &self.turn_took())?;
+        map.serialize_entry("turn-took", &self.work_duration())?;
         fields!(map, self: disturbed [dns]);
         map.serialize_entry("report", &Report::sum(vec![self.clone()]))?;
         map.end()

@@ -10,8 +10,8 @@ use belay_vitals::{Changes, Load};
 
 use super::{
     ApiGap, Disturbed, EndReport, GateReport, JournalReport, Lost, NodePosture, Noted, Receipt, ResumeReport,
-    StepOutcome, StepReport, TurnReport, api, dns, gate, journal, left_open, load, lost, posture, receipt, sites, step,
-    turn,
+    RollbackReport, StepOutcome, StepReport, api, dns, gate, journal, left_open, load, lost, posture, receipt, sites,
+    step, turn,
 };
 use crate::quantity;
 
@@ -57,9 +57,9 @@ pub struct NodeReport {
     /// Every result of a health check.
     pub gates: Vec<GateReport>,
     /// When and why the rollback started. `None` if there was no rollback.
-    pub turn: Option<TurnReport>,
+    pub turn: Option<RollbackReport>,
     /// The fallback: when and why a binary-only rollback failed, so that the datastore was restored as well.
-    pub fall: Option<TurnReport>,
+    pub fall: Option<RollbackReport>,
     /// The rollback mode that was actually used: `Keep` if the datastore was restored, even as a fallback, or `Binary`. `None` if
     /// there was no rollback, the new version never ran, or the node has no rollback copy, as on an agent.
     pub went_back_by: Option<RollbackMode>,
@@ -112,9 +112,9 @@ impl NodeReport {
         let mut steps = step::steps(plan, records, rollback_index);
         let gates = gate::gates(&steps, records);
         gate::summarise(&mut steps, &gates);
-        let rollback = turn::rollback_started_by(records, rollback_index, &gates);
-        let fallback = turn::rollback_started_by(records, fallback_index, &gates);
-        let used_rollback_mode = turn::used_rollback_mode(plan.way_back.class, &steps);
+        let rollback = rollback::rollback_started_by(records, rollback_index, &gates);
+        let fallback = rollback::rollback_started_by(records, fallback_index, &gates);
+        let used_rollback_mode = rollback::used_rollback_mode(plan.way_back.class, &steps);
         let end = journal::end(records);
         let was_rollback_requested =
             records.iter().any(|record| matches!(record.event, Event::Resumed { back: true, .. }))
@@ -150,8 +150,8 @@ impl NodeReport {
             artifacts: plan.artifacts.clone(),
             accepted: plan.accepted.clone(),
             disturbed: records.iter().rev().find_map(|record| record.impact()?.disturbed),
-            sites: sites::sites(records),
-            changes: sites::changes(records),
+            sites: routes::sites(records),
+            changes: routes::changes(records),
             posture: Vec::from_iter(posture::posture(plan, records)),
             loads: load::loads(records),
             resumes: journal::resumes(records),
@@ -181,7 +181,7 @@ impl NodeReport {
     /// What the node does if nobody resumes its upgrade. `None` unless its watchdog is certain to roll back: before `stop` it has
     /// nothing to undo, and the `gate` step may have told it to keep the new version.
     #[must_use]
-    pub fn guard_sentence(&self) -> Option<String> {
+    pub fn watchdog_warning(&self) -> Option<String> {
         let is_done = |kind| self.begun(kind).is_some_and(|step| step.state == StepOutcome::Done);
         let is_upgrading = self.goal == Goal::Upgrade && self.end.is_none() && self.turn.is_none();
         let will_roll_back = is_upgrading && is_done(StepKind::Stop) && self.begun(StepKind::Gate).is_none();
@@ -218,7 +218,7 @@ impl NodeReport {
     /// How long the run worked on this node, without the preparation and the wait for other nodes. `None` if the run did not get to
     /// this node. Here "turn" is the node's place in the order of the plan, and has nothing to do with a rollback.
     #[must_use]
-    pub fn turn_took(&self) -> Option<Span> {
+    pub fn work_duration(&self) -> Option<Span> {
         use belay_plan::StepKind::{ArmGuard, Baseline, Stop};
         let mut started_steps = self.steps.iter().filter(|step| !step.back && step.state != StepOutcome::NotReached);
         let first = started_steps.find(|step| matches!(step.kind, Some(Baseline | ArmGuard | Stop)))?;
@@ -237,7 +237,7 @@ impl NodeReport {
             Some(EndState::Committed) => false,
             Some(EndState::Unchanged) => self.is_at_fault(),
             Some(EndState::Restored | EndState::NeedsHuman | EndState::Abandoned) => true,
-            None => self.turn_took().is_some() || self.is_at_fault(),
+            None => self.work_duration().is_some() || self.is_at_fault(),
         }
     }
 

@@ -14,7 +14,7 @@ mod server;
 
 use std::collections::BTreeMap;
 
-use belay_engine::{EndState, Event, Fault, FaultKind, GateAnswer, Outage, Record, TurnCause, Verdict};
+use belay_engine::{EndState, Event, Fault, FaultKind, GateAnswer, Outage, Record, RollbackCause, Verdict};
 use belay_facts::Span;
 use belay_plan::{GateName, NodePlan, Reached, StepKind};
 use jiff::Timestamp;
@@ -146,7 +146,7 @@ impl Story {
     pub fn turn(&mut self, reached: Reached, step: Option<&str>, why: &str, fault: Option<Fault>) {
         let code = fault.as_ref().map_or(belay_facts::ErrorCode::RolledBack, |fault| fault.code);
         let halted = fault.as_ref().and_then(|fault| fault.halted.clone());
-        let cause = TurnCause {
+        let cause = RollbackCause {
             step: step.map(str::to_owned),
             asked: step.is_none(),
             code,

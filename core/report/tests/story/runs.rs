@@ -1,6 +1,6 @@
 //! The runs for which the tests make reports.
 
-use belay_engine::{EndState, Event, FaultKind, Halt, ProbeState, TurnCause, Verdict};
+use belay_engine::{EndState, Event, FaultKind, Halt, ProbeState, RollbackCause, Verdict};
 use belay_plan::{GateName, Reached, StepKind};
 use serde_json::{Value, json};
 
@@ -49,7 +49,7 @@ pub fn guarded(says: &str) -> Story {
     story.now += 500_000;
     story.generation = 8;
     story.event(Event::Resumed { by: "root".into(), belay: "0.1.0".into(), back: false });
-    let cause = TurnCause::new(belay_facts::ErrorCode::Interrupted, says);
+    let cause = RollbackCause::new(belay_facts::ErrorCode::Interrupted, says);
     story.event(Event::Turn { reached: Reached::Started, cause });
     story.back();
     story.measured(&[]);
@@ -207,7 +207,7 @@ pub fn fell() -> Story {
     story.gate(gate, GateName::Datastore, Verdict::No, says, json!({"read-back": false}), 900);
     let no = fault(FaultKind::GateNo, &format!("gate datastore: {says}."), None);
     story.outcome(gate, 1_000, Value::Null, Some(no.clone()));
-    let cause = TurnCause::of_fault(gate, &no);
+    let cause = RollbackCause::of_fault(gate, &no);
     story.event(Event::Turn { reached: Reached::SwappedBack, cause });
     story.done("n1.back2.stop", 2_020);
     story.done("n1.back2.put-back", 230);

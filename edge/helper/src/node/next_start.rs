@@ -29,7 +29,7 @@ pub(crate) fn refuse_if_unable_to_start(step: &Step<'_>) -> Result<(), Fault> {
     };
     let mut config = found.config.facts();
     config.refused.extend(refusals(step.places, &found));
-    let mut problems = surroundings.lacks_for_start(found.role, &config);
+    let mut problems = surroundings.start_blockers(found.role, &config);
     problems.retain(|problem| !step.target().lacked.contains(problem));
     if problems.is_empty() {
         return Ok(());

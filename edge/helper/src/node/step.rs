@@ -38,7 +38,7 @@ pub(crate) fn has_own_data(target: &NodeTarget) -> bool {
 /// Whether K3s needs other nodes to become ready: an agent needs a server, and one of several servers needs a quorum. Such a node is rolled
 /// back by restoring only the previous binary, without a copy of the data.
 pub(crate) fn needs_others(target: &NodeTarget) -> bool {
-    target.way_back == RollbackMode::Swap || target.way_back.is_of_member()
+    target.way_back == RollbackMode::Swap || target.way_back.has_shared_datastore()
 }
 
 /// One request in progress: what it asks for, the node's state of its run, and the channel to the coordinator.

@@ -115,7 +115,7 @@ fn ensure_as_journalled(places: &NodePaths, run: &str, manifest: Digest, journal
     let local_run = NodeRun::read(places, run)
         .ok()
         .flatten()
-        .filter(|run| run.target.as_ref().is_some_and(|it| !it.way_back.is_of_member()));
+        .filter(|run| run.target.as_ref().is_some_and(|it| !it.way_back.has_shared_datastore()));
     let known: Vec<Digest> =
         journalled.iter().copied().chain(local_run.and_then(|run| Some(run.backed_up?.manifest))).collect();
     let Some(wanted) = known.first() else { return Ok(()) };

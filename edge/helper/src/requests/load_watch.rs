@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use belay_vitals::LoadTexts;
-use belay_wire::LoadLook;
+use belay_wire::LoadSample;
 
 const PERIOD: Duration = Duration::from_secs(2);
 /// How many samples are kept if the coordinator does not fetch them. Beyond that, every second one is dropped. The whole period is still
@@ -42,9 +42,9 @@ impl LoadWatch {
     }
 
     /// The samples since the last call, oldest first.
-    pub(crate) fn take(&self) -> Vec<LoadLook> {
+    pub(crate) fn take(&self) -> Vec<LoadSample> {
         let samples = std::mem::take(&mut *self.samples.lock().unwrap_or_else(PoisonError::into_inner));
-        samples.into_iter().map(|(at, texts)| LoadLook { ago: at.elapsed().into(), texts }).collect()
+        samples.into_iter().map(|(at, texts)| LoadSample { ago: at.elapsed().into(), texts }).collect()
     }
 }
 

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use belay_facts::RollbackMode;
 use belay_journal::record_writes;
-use belay_sim::{Dice, SmallNode};
+use belay_sim::{Dice, SimulatedNode};
 use belay_steps::{
     ArmGuard, Backup, Cleanup, Op, PreCopy, ProveBackup, PutBack, SaveRollbackCopy, Start, Stop, Swap, SwapBack,
 };
@@ -99,7 +99,7 @@ impl RealNode {
         let _ = guard(&self.node.places);
     }
 
-    /// What a path is to a run, in the words of [`SmallNode::role`].
+    /// What a path is to a run, in the words of [`SimulatedNode::role`].
     fn role(&self, path: &str) -> Option<&'static str> {
         let (run, node) = (&self.node.run, &self.node);
         let is = |name: String| Path::new(path) == node.path(&name);
@@ -202,7 +202,7 @@ fn compare(seed: u64) -> Result<(), String> {
     let mut dice = Dice::new(seed);
     let class = if dice.once_in(3) { RollbackMode::Binary } else { RollbackMode::Keep };
     let mut real = RealNode::new(class);
-    let mut small = SmallNode::new(seed, class).unwrap();
+    let mut small = SimulatedNode::new(seed, class).unwrap();
     let mut story = Vec::new();
     for act in schedule(&mut dice, &real.node, class) {
         let (of_real, real_writes) = record_writes(|| match &act {
@@ -259,7 +259,7 @@ fn compare(seed: u64) -> Result<(), String> {
         };
         story.push(format!("{said}: {of_real:?}"));
         let (real_writes, small_writes) =
-            (written(&real_writes, |path| real.role(path)), written(&small_writes, SmallNode::role));
+            (written(&real_writes, |path| real.role(path)), written(&small_writes, SimulatedNode::role));
         if (&of_small, &small_writes) != (&of_real, &real_writes) {
             return Err(format!(
                 "seed {seed}, {class:?}, {story:#?}

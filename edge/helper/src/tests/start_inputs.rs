@@ -68,7 +68,7 @@ fn a_lost_password_stops_the_upgrade_unless_the_check_has_judged_it() {
     fs::remove_file(node.path("etc/rancher/node/password")).unwrap();
     assert_not_stopped(&node, "password is missing");
     let facts = inspect(&node.places).unwrap().node;
-    node.target.lacked = facts.around.unwrap().lacks_for_start(facts.role, &facts.config);
+    node.target.lacked = facts.around.unwrap().start_blockers(facts.role, &facts.config);
     node.act(Op::Stop(Stop));
 }
 

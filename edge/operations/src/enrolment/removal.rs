@@ -3,7 +3,7 @@
 use belay_facts::ErrorCode;
 use belay_policy::SshServer;
 
-use super::site::{ClusterView, Edit, run_concurrently};
+use super::cluster_view::{ClusterView, Edit, run_concurrently};
 use super::{NodeResult, lock};
 use crate::context::Context;
 use crate::error::{Error, Kind};

@@ -8,7 +8,7 @@ use belay_policy::{EnrolledNode, Enrolment, SshServer, Trouble};
 use belay_runner::Clock;
 use jiff::Timestamp;
 
-use super::site::{ClusterView, Edit, run_concurrently};
+use super::cluster_view::{ClusterView, Edit, run_concurrently};
 use crate::error::Error;
 use crate::logins::own_key::OwnKey;
 
@@ -65,7 +65,7 @@ impl<'a> Round<'a> {
     pub fn note_check(&mut self, nodes: &[String], now: Timestamp) -> Result<(), Error> {
         for name in nodes {
             let (line, node) = (self.line(), self.node(name));
-            let is_transient = node.trouble.as_ref().is_some_and(Trouble::may_pass);
+            let is_transient = node.trouble.as_ref().is_some_and(Trouble::is_transient);
             node.checked_at = if is_transient { None } else { Some(now) };
             node.checked_line = line;
         }
@@ -106,7 +106,7 @@ impl<'a> Round<'a> {
                 }
                 Err(trouble) => {
                     // The line was recorded in advance, but this pod failed before it could write it.
-                    if trouble.came_before_the_line() && had_no_line.contains(&name) {
+                    if trouble.left_authorized_keys_unchanged() && had_no_line.contains(&name) {
                         node.line = None;
                     }
                     node.trouble = Some(trouble);

@@ -164,7 +164,7 @@ fn ensure_can_reboot(context: &Context, request: &RebootRequest, facts: &Facts) 
     }
     // This machine reboots too, and must find the run afterwards.
     if nodes.iter().any(|node| !request.ssh.contains_key(&node.name)) {
-        timer::ensure_lasting(context.state.path())?;
+        timer::ensure_survives_reboot(context.state.path())?;
     }
     Ok(())
 }

@@ -17,7 +17,7 @@ use crate::plan_inputs::application_checks::{ApplicationChecks, read_wanted_chec
 use crate::plan_inputs::backup_place::backup_directory;
 use crate::plan_inputs::target::target_release;
 use crate::readers::manifest_folder::manifest_folders;
-use crate::request::{Check, Checks, Nodes, Reboot, Rehearsed, Upgrade};
+use crate::request::{Check, Checks, Nodes, Reboot, RehearsalOptions, Upgrade};
 
 /// The options that an upgrade and a reboot have in common.
 pub struct RunOptions {
@@ -35,7 +35,7 @@ pub struct ResolvedUpgrade {
 }
 
 pub struct ResolvedRehearsal<'a> {
-    pub asked: &'a Rehearsed,
+    pub asked: &'a RehearsalOptions,
     pub target: K3sVersion,
     pub own_checks: ApplicationChecks,
 }
@@ -73,7 +73,10 @@ pub fn resolve_reboot(context: &Context, asked: &Reboot) -> Result<RunOptions, E
     run_options(context, accepted, backup_to, &asked.nodes, &asked.checks)
 }
 
-pub async fn resolve_rehearsal<'a>(context: &Context, asked: &'a Rehearsed) -> Result<ResolvedRehearsal<'a>, Error> {
+pub async fn resolve_rehearsal<'a>(
+    context: &Context,
+    asked: &'a RehearsalOptions,
+) -> Result<ResolvedRehearsal<'a>, Error> {
     let source = &asked.source;
     let target = target_release(&asked.to, &source.channels, &context.known()?.knowledge).await?;
     let own_checks = read_wanted_checks(&asked.checks)?;

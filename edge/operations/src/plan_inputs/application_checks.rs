@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use belay_facts::ErrorCode;
 use belay_plan::{ApplicationCheck, Question, read_own_checks};
-use belay_runner::ask_own_checks;
+use belay_runner::run_application_checks;
 use belay_user_yaml::LineError;
 
 use crate::context::Context;
@@ -114,7 +114,7 @@ pub async fn ensure_checks_pass(context: &Context, checks: &[ApplicationCheck]) 
         return Ok(());
     }
     log::info!("Running {}\n", belay_report_model::count(checks.len(), "application check", "application checks"));
-    let answers = ask_own_checks(context.node(), &checks).await?;
+    let answers = run_application_checks(context.node(), &checks).await?;
     let failing: Vec<(&ApplicationCheck, &String)> =
         checks.iter().zip(&answers).filter_map(|(check, answer)| Some((check, answer.as_ref().err()?))).collect();
     let Some((first, _)) = failing.first() else { return Ok(()) };

@@ -6,7 +6,7 @@
 use belay_checks::{Components, CurrentVersion, Knowledge, ReleaseGraph};
 use belay_facts::{DatastoreKind, Facts, K3sVersion};
 use belay_plan::Part;
-use belay_releases::{Release, cached_path, kept_components, resolve_channel};
+use belay_releases::{Release, cached_components, cached_path, resolve_channel};
 
 use crate::context::Context;
 use crate::plan_inputs::advisories::{learn_cached_contents, learn_contents};
@@ -15,7 +15,7 @@ use crate::request::Upgrade;
 /// Adds the component versions of `to`, if an earlier plan has read them from its binary. This downloads nothing.
 pub fn learn_from_cache(context: &Context, facts: &Facts, to: &K3sVersion, knowledge: &mut Knowledge) {
     let binaries = facts.nodes.iter().filter_map(|node| cached_path(&context.state.releases(), to, &node.arch));
-    for components in binaries.filter_map(|binary| kept_components(&binary)) {
+    for components in binaries.filter_map(|binary| cached_components(&binary)) {
         knowledge.learn(to, components);
     }
 }

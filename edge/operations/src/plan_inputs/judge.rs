@@ -110,7 +110,7 @@ pub fn blocked_error(
 
 /// What to do about blocking findings, and whether the user can accept any of them.
 fn hint_for_blocked(blocking: &[Finding], knowledge: &Knowledge) -> (&'static str, bool) {
-    if belay_checks::only_lack_facts(blocking) {
+    if belay_checks::blocked_only_by_missing_facts(blocking) {
         return ("make the missing facts readable, and try again", false);
     }
     let acceptable = blocking.iter().filter(|it| knowledge.rule(&it.rule).is_some_and(|rule| rule.acceptable)).count();

@@ -11,9 +11,13 @@ use crate::phases::gather::{CloneSource, gather_clone_source};
 use crate::phases::resolve::{ResolvedRehearsal, resolve_rehearsal};
 use crate::plan_inputs::upgrade_path::{find_upgrade_path, route};
 use crate::prepared::Prepared;
-use crate::request::{Copies, Rehearsed};
+use crate::request::{Copies, RehearsalOptions};
 
-pub async fn prepare_rehearsal(context: &Context, asked: &Rehearsed, from: Option<&Copies>) -> Result<Prepared, Error> {
+pub async fn prepare_rehearsal(
+    context: &Context,
+    asked: &RehearsalOptions,
+    from: Option<&Copies>,
+) -> Result<Prepared, Error> {
     let resolved = resolve_rehearsal(context, asked).await?;
     let mut source = gather_clone_source(context, from).await?;
     let to = release_to_rehearse(context, &resolved, &source).await?;

@@ -5,7 +5,7 @@
 
 use belay_engine::{EndState, RunState};
 use belay_facts::{CopyKind, Destination, ErrorCode, Facts};
-use belay_plan::{GoingBack, NodePlan, Plan, joined_agents, nodes_to_roll_back};
+use belay_plan::{NodePlan, Plan, RollbackPlanner, joined_agents, nodes_to_roll_back};
 use belay_runner::RunDir;
 
 use super::joined_agents::add_binaries_of_joined;
@@ -90,7 +90,7 @@ pub async fn prepare_committed(
     Ok(Prepared::new(rollback, planner.facts))
 }
 
-fn plan_binaries(mut planner: GoingBack, run: Committed<'_>) -> Result<Prepared, Error> {
+fn plan_binaries(mut planner: RollbackPlanner, run: Committed<'_>) -> Result<Prepared, Error> {
     let id = &run.plan.id;
     if planner.binaries.is_empty() {
         return Err(Error::refused(
@@ -107,7 +107,7 @@ fn plan_binaries(mut planner: GoingBack, run: Committed<'_>) -> Result<Prepared,
 /// Logs in to the nodes that have no rollback copy, and finds their earlier binaries.
 async fn add_agents_and_members(
     context: &Context,
-    planner: &mut GoingBack,
+    planner: &mut RollbackPlanner,
     run: &Committed<'_>,
     request: &RollbackOptions,
     keeps_data: bool,

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use belay_facts::{CopyKind, ErrorCode, Span};
 use belay_node::Restorable;
-use belay_plan::{GoingBack, NodePlan, Plan};
+use belay_plan::{NodePlan, Plan, RollbackPlanner};
 use belay_releases::cached_path;
 
 use crate::context::Context;
@@ -17,7 +17,7 @@ const FETCH_TIME: Span = Span::seconds(600);
 /// The binary comes from the backup of a server, so this needs no mirror. Each agent verifies its digest.
 pub async fn add_binaries_of_joined(
     context: &Context,
-    planner: &mut GoingBack,
+    planner: &mut RollbackPlanner,
     agents: &[String],
     run: &Plan,
 ) -> Result<(), Error> {
@@ -49,7 +49,7 @@ pub async fn add_binaries_of_joined(
 
 async fn fetch_binary(
     context: &Context,
-    planner: &GoingBack,
+    planner: &RollbackPlanner,
     (server, arch): (&NodePlan, &str),
     run: &str,
 ) -> Result<Restorable, Error> {

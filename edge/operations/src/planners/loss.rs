@@ -2,7 +2,7 @@
 
 use belay_facts::{CopyKind, Destination, ErrorCode, Span};
 use belay_node::{Difference, LinkError, Restorable};
-use belay_plan::GoingBack;
+use belay_plan::RollbackPlanner;
 use belay_report_model::{describe_consequences, rejoin_step, restore_effects};
 use jiff::Timestamp;
 
@@ -23,7 +23,7 @@ const MAX_SHOWN: usize = 20;
 /// the command that continues.
 pub async fn ensure_loss_is_confirmed(
     context: &Context,
-    planner: &GoingBack,
+    planner: &RollbackPlanner,
     (copy, since): (&Restorable, Timestamp),
     options: &RollbackOptions,
     mode: Mode,

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use belay_facts::{CopyKind, Destination, ErrorCode};
 use belay_node::{Link, Restorable};
-use belay_plan::{EarlierState, GoingBack, Refusal};
+use belay_plan::{EarlierState, Refusal, RollbackPlanner};
 use belay_report_model::size;
 
 use super::loss::ensure_loss_is_confirmed;
@@ -73,7 +73,7 @@ pub async fn read_cluster(
     server: Option<&Destination>,
     options: &RollbackOptions,
     backup_to: Option<String>,
-) -> Result<GoingBack, Error> {
+) -> Result<RollbackPlanner, Error> {
     let mut facts = gather_facts(server).await?.facts;
     // Finish the integrity check first. Damaged data is only moved out of the way, while intact data is backed up, and that
     // backup would fail on undetected damage.
@@ -82,7 +82,7 @@ pub async fn read_cluster(
     }
     let ssh = facts.asked_node().zip(server).map(|(node, to)| (node.name.clone(), to.clone())).into_iter().collect();
     let (binaries, warnings) = Default::default();
-    Ok(GoingBack { facts, ssh, binaries, backup_to, soak: options.soak, date: today(), warnings })
+    Ok(RollbackPlanner { facts, ssh, binaries, backup_to, soak: options.soak, date: today(), warnings })
 }
 
 pub async fn read_earlier(

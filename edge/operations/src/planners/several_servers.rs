@@ -1,7 +1,7 @@
 //! Logs in to the servers that are restored together.
 
 use belay_facts::{Destination, Facts, KubeNode};
-use belay_plan::{EarlierState, GoingBack, Plan};
+use belay_plan::{EarlierState, Plan, RollbackPlanner};
 
 use super::split_brain::{ensure_no_split_brain, remaining_servers};
 use crate::error::Error;
@@ -11,7 +11,7 @@ use crate::logins::reach::reach_each;
 use crate::readers::stored_copy::add_binaries;
 
 pub async fn plan_servers(
-    planner: &mut GoingBack,
+    planner: &mut RollbackPlanner,
     earlier: &EarlierState,
     options: NodeOptions,
     server: Option<&Destination>,

@@ -2,7 +2,7 @@
 
 use belay_checks::{Finding, InstalledSoftware, VersionChange, add_later_hops};
 use belay_facts::NodeRole;
-use belay_plan::{ClusterRequest, Plan, PlanRequest, RollbackMode, default_class, plan_cluster};
+use belay_plan::{ClusterRequest, Plan, PlanRequest, RollbackMode, default_rollback_mode, plan_cluster};
 
 use crate::context::{Context, today};
 use crate::error::Error;
@@ -76,7 +76,7 @@ fn cluster_request(request: &Upgrade, upgrade: &DownloadedUpgrade) -> ClusterReq
         ssh: None,
         date: today(),
     };
-    each.class = request.way_back.unwrap_or_else(|| default_class(cluster.facts(), &each));
+    each.class = request.way_back.unwrap_or_else(|| default_rollback_mode(cluster.facts(), &each));
     let agents = cluster.participants().nodes.iter().filter(|node| node.role == NodeRole::Agent).count();
     ClusterRequest {
         each,

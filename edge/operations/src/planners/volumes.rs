@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_facts::{Destination, ErrorCode};
-use belay_plan::{GoingBack, VolumeEffect, returning_volumes, volume_effects};
+use belay_plan::{RollbackPlanner, VolumeEffect, returning_volumes, volume_effects};
 use belay_steps::{DirectoryState, LocalVolumes, VolumeDirectory};
 
 use crate::context::Context;
@@ -16,7 +16,7 @@ use crate::request::Nodes;
 /// If a node does not answer, its volumes are reported as unknown. That blocks nothing.
 pub async fn read_volume_effects(
     context: &Context,
-    planner: &GoingBack,
+    planner: &RollbackPlanner,
     nodes: &Nodes,
     volumes: &LocalVolumes,
 ) -> Vec<VolumeEffect> {
@@ -37,7 +37,7 @@ pub async fn read_volume_effects(
 
 async fn login_of(
     context: &Context,
-    planner: &GoingBack,
+    planner: &RollbackPlanner,
     nodes: &Nodes,
     name: Option<&str>,
 ) -> Result<Option<Destination>, Error> {

@@ -2,7 +2,7 @@
 
 use belay_engine::{ClusterEnd, EndState};
 use belay_facts::{BackupOrigin, BackupReason, CopyKind, Digest, ErrorCode, KnownBackup, Retention, choose_backups};
-use belay_plan::GoingBack;
+use belay_plan::RollbackPlanner;
 use belay_report_model::date_and_time;
 use belay_runner::{Identities, StoredCopy};
 use belay_steps::Backup;
@@ -136,7 +136,7 @@ fn journalled_manifests(context: &Context, run: &str) -> Vec<Digest> {
 }
 
 /// Finds the binary that a run has left on each of these nodes.
-pub async fn add_binaries(planner: &mut GoingBack, nodes: &[impl AsRef<str>], run: &str) -> Result<(), Error> {
+pub async fn add_binaries(planner: &mut RollbackPlanner, nodes: &[impl AsRef<str>], run: &str) -> Result<(), Error> {
     for node in nodes.iter().map(AsRef::as_ref) {
         let copies = open_link(planner.ssh.get(node)).await?.restorables().await?;
         let kept = copies.into_iter().find(|one| one.what == CopyKind::Kept && one.run == run).ok_or_else(|| {

@@ -20,11 +20,11 @@ const SYSTEM_FILE: &str = "/etc/belay/notify.yaml";
 /// The file that lists the recipients, if there is one.
 pub fn notify_file() -> Option<PathBuf> {
     let named = std::env::var_os("BELAY_NOTIFY").filter(|path| !path.is_empty()).map(PathBuf::from);
-    named.or_else(|| Some(usual_file()).filter(|path| path.exists()))
+    named.or_else(|| Some(default_notify_file()).filter(|path| path.exists()))
 }
 
 /// Where Belay looks for that file.
-pub fn usual_file() -> PathBuf {
+pub fn default_notify_file() -> PathBuf {
     if is_root() {
         return PathBuf::from(SYSTEM_FILE);
     }

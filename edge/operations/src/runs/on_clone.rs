@@ -69,7 +69,7 @@ fn judge_rehearsal(context: &Context, facts: Facts, result: &Rehearsal) -> Resul
 
 /// Removes the remains of a clone on this machine after a kill or a power failure. Every helper does that when it starts, but not
 /// every command needs a helper.
-pub async fn remove_left_clone() {
+pub async fn remove_leftover_clone() {
     if Path::new(NODE_STATE).join("clone").exists() {
         drop(open_link(None).await);
     }

@@ -22,7 +22,7 @@ use crate::runs::closing::record_intents;
 use crate::runs::lost_objects::{save_lost_objects, save_vanished_objects};
 use crate::runs::notify::{notify_of_end, notify_of_error, notify_of_start, reachable_recipients};
 use crate::runs::signals::listen_for_signals;
-use crate::runs::tending::rest_if_done;
+use crate::runs::tending::disable_timer_if_idle;
 
 /// Finds a run by its ID, or else the last run. Returns it with the plan of its first node and how to reach that node.
 pub fn find_run(context: &Context, run: Option<&str>) -> Result<(RunDir, NodePlan, Option<Destination>), Error> {
@@ -78,7 +78,7 @@ pub async fn start_run(context: &Context, prepared: &Prepared, facts: &Facts) ->
 pub async fn resume_run(context: &Context, plan: &Plan, interrupt: Interrupt, back: bool) -> Result<Ended, Error> {
     let dir = context.state.run(&plan.id);
     let runner = Runner::resume(&dir, &hosts(context, plan), context.screen.sinks(plan), interrupt, back).await?;
-    if back && !runner.goes_back() {
+    if back && !runner.is_rolling_back() {
         return Err(Error::refused(
             ErrorCode::PreconditionFailed,
             format!(
@@ -110,7 +110,7 @@ pub async fn read_end(context: &Context, dir: &RunDir) -> Result<Ended, Error> {
 async fn run_to_end(context: &Context, dir: &RunDir, runner: Runner, recipients: &[Recipient]) -> Result<Ended, Error> {
     schedule_timer(context, dir, !recipients.is_empty()).unwrap_or_else(warn_of_no_follow_ups);
     let outcome = runner.run().await;
-    dir.tell_audit_trail();
+    dir.send_to_audit_trail();
     let exit = match outcome {
         Ok(outcome) => Exit::of_code(outcome.exit_code()),
         Err(error) => {
@@ -123,7 +123,7 @@ async fn run_to_end(context: &Context, dir: &RunDir, runner: Runner, recipients:
         }
     };
     let ended = report_end(context, dir, recipients, exit).await;
-    rest_if_done(context);
+    disable_timer_if_idle(context);
     Ok(ended)
 }
 

@@ -29,13 +29,13 @@ pub fn open_run(context: &Context) -> Result<Option<RunDir>, Error> {
 }
 
 /// Disables `belay.timer` if it has no work left.
-pub fn rest_if_done(context: &Context) {
+pub fn disable_timer_if_idle(context: &Context) {
     let is_done = || {
         Ok::<_, Error>(
             open_run(context)?.is_none()
                 && followed_run(context)?.is_none()
                 && context.state.weekly_drills()?.is_empty()
-                && !context.state.auto().wants_passes(),
+                && !context.state.auto().are_scheduled_runs_enabled(),
         )
     };
     if is_done().unwrap_or(false)

@@ -25,7 +25,7 @@ pub async fn notify_of_reconciliation(state: &StateDir, memory: &Memory) -> bool
     }
     let (mut recipients, _) = reachable_recipients();
     let has_changed = memory.news().is_some();
-    recipients.retain(|recipient| has_changed || Recipient::watches_for_silence(recipient));
+    recipients.retain(|recipient| has_changed || Recipient::is_heartbeat_monitor(recipient));
     let release = status.release.as_ref().map(|release| format!(", target {release}")).unwrap_or_default();
     let host = belay_journal::this_process().host;
     let message = Message {

@@ -7,7 +7,7 @@ use belay_messages::{Level, Message, Topic, deliver_about};
 use belay_node::Restorable;
 use belay_policy::{BackupMemory, Memory, PolicyStatus, State, UpgradePolicy};
 use belay_report_model::{count, date_and_time};
-use belay_runner::{Clock, RunDir, open_api, publish_worse};
+use belay_runner::{Clock, RunDir, open_api, publish_regression_count};
 use belay_steps::ProveBackup;
 use belay_system::share;
 use jiff::SignedDuration;
@@ -109,7 +109,7 @@ async fn back_up(context: &Context, to: Option<&str>) -> Result<(), Error> {
     if let Ok(plan) = context.state.find(None).and_then(|run| run.plan()) {
         let local_nodes: Vec<_> =
             nodes_of(context, &plan).into_iter().filter(|node| node.destination.is_none()).collect();
-        publish_worse(&plan.id, &local_nodes, None).await;
+        publish_regression_count(&plan.id, &local_nodes, None).await;
     }
     if ended.exit == Exit::Done {
         return Ok(());
@@ -179,7 +179,7 @@ pub async fn clean_up_if_due(context: &Context, policy: &UpgradePolicy, memory: 
 
 /// What `belay prune` keeps. `None` if only the node can know, because another machine may have the policy.
 pub async fn retention_here(context: &Context) -> Option<Retention> {
-    if context.node().is_some() || !context.state.auto().wants_passes() {
+    if context.node().is_some() || !context.state.auto().are_scheduled_runs_enabled() {
         return None;
     }
     Some(

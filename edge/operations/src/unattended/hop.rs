@@ -16,7 +16,7 @@ use crate::plan_inputs::download::download_release;
 use crate::plan_inputs::upgrade_path::find_upgrade_path;
 use crate::prepared::{Begin, Prepared};
 use crate::readers::facts::gather_facts;
-use crate::request::{Mode, Rehearsed, Request, Upgrade};
+use crate::request::{Mode, RehearsalOptions, Request, Upgrade};
 
 const REHEARSAL_SOAK: Span = Span::seconds(20);
 
@@ -92,7 +92,7 @@ async fn rehearse_once(context: &Context, work: &Work, to: &K3sVersion, memory: 
 async fn rehearse(context: &Context, work: &Work, to: &K3sVersion) -> Result<(), Error> {
     let Upgrade { to, checks, source, .. } = upgrade_of_policy(&work.situation.policy, to)?;
     let release =
-        Rehearsed { to, allows_hops: false, soak: REHEARSAL_SOAK, stays: false, checks, source, approval: None };
+        RehearsalOptions { to, allows_hops: false, soak: REHEARSAL_SOAK, stays: false, checks, source, approval: None };
     let prepared =
         prepare(context, &Request::Rehearse { release: Some(Box::new(release)), from: None }, Mode::Yes).await?;
     let report = carry_out(context, prepared).await?.report;

@@ -16,8 +16,8 @@ use crate::runs::closing::{open_rollback, pending_tasks, without_postponed};
 use crate::runs::history::read_history;
 
 /// Whether a reconciliation may finish this run without a user.
-fn is_for_a_pass(context: &Context, run: &PastRun) -> bool {
-    run.is_for_a_pass(context.state.auto().switch().ok().as_ref(), Clock::of_this_machine().wall())
+fn may_be_resumed_by_policy(context: &Context, run: &PastRun) -> bool {
+    run.may_be_resumed_by_policy(context.state.auto().switch().ok().as_ref(), Clock::of_this_machine().wall())
 }
 
 /// The plan of an ended run, and its pending closing tasks that a reconciliation may perform. `None` if there are none.
@@ -26,7 +26,7 @@ fn tasks_for_reconciliation(context: &Context, run: &PastRun) -> Option<(Plan, V
     let tasks = pending_tasks(context, &dir, false).inspect_err(|error| log::warn!("{}", error.message));
     let mut tasks = tasks.ok().filter(|tasks| !tasks.is_empty())?;
     let plan = dir.plan().ok()?;
-    tasks.retain(|task| *task == ClosingTask::Withdraw || is_for_a_pass(context, run));
+    tasks.retain(|task| *task == ClosingTask::Withdraw || may_be_resumed_by_policy(context, run));
     (!tasks.is_empty()).then_some((plan, tasks))
 }
 
@@ -54,7 +54,7 @@ pub async fn finish_open_run(context: &Context) -> Result<Option<Exit>, Error> {
             closed => exit = exit.max(Some(closed?.exit)),
         }
     }
-    let Some(run) = history.unfinished().filter(|run| is_for_a_pass(context, run)) else { return Ok(exit) };
+    let Some(run) = history.unfinished().filter(|run| may_be_resumed_by_policy(context, run)) else { return Ok(exit) };
     let dir = context.state.run(&run.id);
     if dir.is_held() {
         return Ok(exit);
@@ -72,7 +72,7 @@ pub fn status_of_unfinished(context: &Context, run: &PastRun) -> PolicyStatus {
         (State::NeedsHuman, says, format!("stop its Belay process, then run: belay resume {id}"))
     } else if is_in_progress {
         (State::Running, format!("run {id} is in progress"), format!("follow it: belay watch {id}"))
-    } else if is_for_a_pass(context, run) || is_pending_rollback(context, id) {
+    } else if may_be_resumed_by_policy(context, run) || is_pending_rollback(context, id) {
         (
             State::Running,
             format!("run {id} was interrupted, and the next reconciliation finishes it"),

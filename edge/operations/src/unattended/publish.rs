@@ -3,7 +3,7 @@
 use belay_policy::ChannelFile;
 use belay_runner::Clock;
 
-use super::look::running_releases;
+use super::observe::running_releases;
 use super::source::Source;
 use crate::context::Context;
 use crate::defaults::read_defaults;

@@ -64,7 +64,7 @@ fn a_stuck_earlier_run_is_reported_by_the_next_one() {
         let auto = CONTEXT.state.auto();
         auto.make_directory().unwrap();
         auto.keep_switch(&belay_policy::Switch { enabled: true, paused_until: None }).unwrap();
-        let stuck = auto.lock_for_pass().unwrap().unwrap();
+        let stuck = auto.lock_for_scheduled_run().unwrap().unwrap();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let tend =
             || runtime.block_on(belay_operations::tend::tend(&CONTEXT, belay_operations::Mode::Yes, |_| {})).unwrap();

@@ -1,6 +1,6 @@
 //! Which release a rehearsal takes. The mirror has none of them, so an error names the one that Belay has asked for.
 
-use belay_operations::request::{Checks, Mode, Rehearsed, Request};
+use belay_operations::request::{Checks, Mode, RehearsalOptions, Request};
 
 use crate::cluster::Cluster;
 use crate::operations::{Operation, World, upgrade};
@@ -10,7 +10,7 @@ fn rehearse(from: &str, to: &str) -> String {
     let Operation::Request(Request::Upgrade(usual), _) = upgrade() else { panic!("no upgrade") };
     let (to, soak, source, checks) = (to.to_owned(), usual.soak, usual.source, Checks::default());
     let release =
-        Some(Box::new(Rehearsed { to, allows_hops: true, soak, stays: false, checks, source, approval: None }));
+        Some(Box::new(RehearsalOptions { to, allows_hops: true, soak, stays: false, checks, source, approval: None }));
     let world = World::new(Cluster::of_servers(1)).with(|cluster| from.clone_into(&mut cluster.node("n1").version));
     world.run(&Operation::Request(Request::Rehearse { release, from: None }, Mode::DryRun)).output
 }

@@ -268,7 +268,7 @@ pub async fn gather_passwords(link: &mut Link, nodes: &[String], cluster: &mut C
         let endpoint = endpoint_of_route(link.api_route(&credentials.address).await.ok()?);
         let api = connect_as_admin(&endpoint, &credentials).await.ok()?;
         for node in cluster.nodes.iter_mut().filter(|node| nodes.contains(&node.name)) {
-            node.password = api.keeps_password(&node.name).await.ok();
+            node.password = api.has_node_password(&node.name).await.ok();
         }
         Some(())
     };

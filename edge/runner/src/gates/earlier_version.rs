@@ -28,12 +28,12 @@ pub async fn wait_for_applications(
     let is_planned = |gate| plan.steps().any(|step| step.gates.contains(&gate));
     let has_add_ons =
         is_planned(GateName::AddOns) || !plan.guarded_charts.is_empty() || plan.goal == Goal::Restore && plan.has_api();
-    let lacks_baseline = !expected.goes_back && plan.has_api() && !plan.has_step(StepKind::Baseline);
+    let lacks_baseline = !expected.is_rolling_back && plan.has_api() && !plan.has_step(StepKind::Baseline);
     let mut gates = Vec::new();
     if has_add_ons {
         gates.push(GateName::AddOns);
     }
-    if expected.goes_back && is_planned(GateName::Routes) {
+    if expected.is_rolling_back && is_planned(GateName::Routes) {
         gates.push(GateName::Routes);
     }
     let mut waiting = Waiting::begin(&session.clock, PROGRESS_LIMIT);

@@ -130,7 +130,7 @@ mod tests {
             restarts: Vec::new(),
             accepted: Vec::new(),
             posture: None,
-            goes_back: false,
+            is_rolling_back: false,
             is_earlier: false,
             unsettled: belay_steps::Unsettled::default(),
             owners: None,

@@ -68,7 +68,7 @@ pub async fn ask(
     let is_baseline = expected.start_begun.is_none();
     let before = if is_baseline { None } else { Some(&expected.reached) };
     // If the previous version cannot reach a kubelet either, a further rollback would not help.
-    let kubelet_results = if expected.goes_back {
+    let kubelet_results = if expected.is_rolling_back {
         Ok(Vec::new())
     } else {
         reach_kubelets(cluster, node, &mut state.server_apis, before).await

@@ -26,7 +26,7 @@ pub async fn accept_stable_restart(
     expected: &mut Expectation,
     recorder: &mut Recorder,
 ) -> StepResult<()> {
-    if !expected.goes_back {
+    if !expected.is_rolling_back {
         return Ok(());
     }
     let Some(original_invocation) = expected.invocation.clone() else { return Ok(()) };

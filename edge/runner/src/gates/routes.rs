@@ -61,7 +61,7 @@ pub async fn ask(
     let Some(watch) = &cluster.sites else {
         return GateResult::not_yet("Ingress routes could not be checked, because monitoring did not start");
     };
-    if state.includes_protected || expected.goes_back {
+    if state.includes_protected || expected.is_rolling_back {
         watch.probe_protected(first_asked);
     }
     if !watch.has_answers_since(first_asked) {

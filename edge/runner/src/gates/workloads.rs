@@ -15,7 +15,7 @@ pub async fn ask(cluster: &mut ClusterAccess, node: &NodeInfo, expected: &Expect
         Err(error) => return unchecked("The workloads", error),
     };
     // A rollback must not fail because a volume is still being rebuilt.
-    let is_compared = |workload: &&Workload| !expected.goes_back || workload.kind != VOLUME;
+    let is_compared = |workload: &&Workload| !expected.is_rolling_back || workload.kind != VOLUME;
     let before: Vec<Workload> = expected.workloads.iter().filter(is_compared).cloned().collect();
     let unhealthy = find_worse(node.lacks_api, &before, &now);
     let mut regressions = Vec::new();

@@ -38,7 +38,7 @@ impl AutoDir {
 
     /// Whether scheduled runs are enabled. If the switch file is damaged they are, so that one of them sends a notification.
     #[must_use]
-    pub fn wants_passes(&self) -> bool {
+    pub fn are_scheduled_runs_enabled(&self) -> bool {
         self.switch().map_or(true, |switch| switch.enabled)
     }
 
@@ -89,7 +89,7 @@ impl AutoDir {
     }
 
     /// Returns `None` while another scheduled run is in progress. The lock is on the directory itself, so it needs no disk space.
-    pub fn lock_for_pass(&self) -> Result<Option<File>, RunError> {
+    pub fn lock_for_scheduled_run(&self) -> Result<Option<File>, RunError> {
         let dir = File::open(&self.0).map_err(file_error("could not open", &self.0))?;
         match dir.try_lock() {
             Ok(()) => {

@@ -237,7 +237,7 @@ impl Recorder {
     /// Whether the journal has the decision to roll this node back.
     #[must_use]
     pub fn is_rolling_back(&self) -> bool {
-        self.state.turn().is_some()
+        self.state.rollback_decision().is_some()
     }
 
     /// Whether this node must wait for other nodes.
@@ -251,7 +251,7 @@ impl Recorder {
     pub fn is_baseline_near(&self) -> bool {
         let is_next =
             matches!(self.state.next(&self.plan), Command::Do { step, .. } if step.kind == StepKind::Baseline);
-        is_next && self.shared_states.is_turn_near(self.plan.node())
+        is_next && self.shared_states.is_upgraded_soon(self.plan.node())
     }
 
     /// Waits until this node may continue or another node starts a rollback, for at most `longest`.
@@ -323,7 +323,8 @@ impl Recorder {
     /// where the only safe option is to finish all steps.
     #[must_use]
     pub fn forward_halt_reason(&self) -> Option<Halt> {
-        let can_start_rollback = !self.is_rolling_back() && self.plan.can_go_back_from(self.state.reached(&self.plan));
+        let can_start_rollback =
+            !self.is_rolling_back() && self.plan.can_roll_back_from(self.state.reached(&self.plan));
         if can_start_rollback { self.halt_reason() } else { None }
     }
 

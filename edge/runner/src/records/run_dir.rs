@@ -338,7 +338,7 @@ pub(crate) fn log_name(node: &str) -> String {
 #[must_use]
 pub fn folder_of_copies(plan: &NodePlan) -> PathBuf {
     let cluster = PathBuf::from(&plan.cluster.id);
-    if plan.way_back.class.is_of_member() { cluster.join(plan.node()) } else { cluster }
+    if plan.way_back.class.has_shared_datastore() { cluster.join(plan.node()) } else { cluster }
 }
 
 /// The file extension of an encrypted copy.

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use belay_engine::{
     ClusterEnd, Command, EndState, NodeStates, Permit, Proofs, RestoreDecision, RollbackSlots, RunState, cluster_end,
-    has_passed_gates, is_turn_near, must_finish, permit,
+    has_passed_gates, is_upgraded_soon, must_finish, permit,
 };
 use belay_plan::{Moving, NodePlan, Plan, StepKind};
 use belay_steps::stored::UnreadableProof;
@@ -90,8 +90,8 @@ impl SharedStates {
     }
 
     /// Whether this node is about to be next in the upgrade order.
-    pub(crate) fn is_turn_near(&self, node: &str) -> bool {
-        is_turn_near(&self.plan, &self.lock(), node)
+    pub(crate) fn is_upgraded_soon(&self, node: &str) -> bool {
+        is_upgraded_soon(&self.plan, &self.lock(), node)
     }
 
     pub(crate) fn must_finish(&self, node: &str) -> bool {
@@ -146,7 +146,7 @@ impl SharedStates {
             let needs_human = states.values().any(|state| state.end() == Some(EndState::NeedsHuman));
             return needs_human && must_finish(&self.plan, &states, node);
         }
-        let is_rolling_back = states.get(node).is_some_and(|state| state.turn().is_some());
+        let is_rolling_back = states.get(node).is_some_and(|state| state.rollback_decision().is_some());
         if !is_rolling_back {
             return true;
         }

@@ -120,7 +120,7 @@ impl NodeRunner {
     }
 
     /// Whether this node is rolling back, or is about to.
-    pub(super) fn goes_back(&self) -> bool {
+    pub(super) fn is_rolling_back(&self) -> bool {
         self.recorder.is_rolling_back()
             || matches!(self.recorder.state().next(self.recorder.plan()), Command::Turn { .. })
     }

@@ -160,8 +160,8 @@ impl Runner {
     /// Whether the run is rolling back. Even after a rollback was requested, this is false if the run had already
     /// started to commit, and so can no longer roll back.
     #[must_use]
-    pub fn goes_back(&self) -> bool {
-        self.nodes.iter().any(NodeRunner::goes_back)
+    pub fn is_rolling_back(&self) -> bool {
+        self.nodes.iter().any(NodeRunner::is_rolling_back)
     }
 
     /// Runs to completion.

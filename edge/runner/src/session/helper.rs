@@ -115,7 +115,7 @@ pub(super) fn node_target(plan: &NodePlan, before: &Facts) -> Result<(NodeTarget
         database: node.database.clone(),
         program_dir: node_facts.and_then(|facts| facts.program_dir.clone()),
         lacked: node_facts
-            .and_then(|facts| Some(facts.around.as_ref()?.lacks_for_start(facts.role, &facts.config)))
+            .and_then(|facts| Some(facts.around.as_ref()?.start_blockers(facts.role, &facts.config)))
             .unwrap_or_default(),
     };
     Ok((target, artifact.cloned()))

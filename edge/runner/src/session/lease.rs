@@ -18,7 +18,7 @@ const RENEW_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Session {
     /// Describes what the rollback watchdog did, for the journal and the report.
-    pub(super) fn guard_sentence(&self, report: &GuardReport) -> String {
+    pub(super) fn watchdog_warning(&self, report: &GuardReport) -> String {
         let at = i64::try_from(report.wall).ok().and_then(|wall| jiff::Timestamp::from_millisecond(wall).ok());
         let at = at.map(|at| format!(" at {}", at.strftime("%F %T UTC"))).unwrap_or_default();
         let action = report.did.clone().unwrap_or_else(|| "it has not finished".to_owned());

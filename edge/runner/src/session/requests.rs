@@ -101,7 +101,7 @@ impl Session {
             Reply::Remembered {
                 turned, class, generation, ended, guard, stopped, started, put_back, later, ..
             } => {
-                let guard = guard.map(|report| self.guard_sentence(&report));
+                let guard = guard.map(|report| self.watchdog_warning(&report));
                 let history = NodeHistory { turned, class, stopped, started, put_back, ended, guard };
                 Ok(NodeMemory { history, generation, later })
             }

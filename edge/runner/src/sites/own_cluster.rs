@@ -8,7 +8,7 @@ use crate::facts::admin_api::{api_behind, open_api};
 
 /// Returns those of the hosts that this cluster itself serves. The list is empty if there is no K3s server or its API
 /// does not respond.
-pub async fn leads_into_cluster(node: Option<&Destination>, hosts: &[String]) -> Vec<String> {
+pub async fn hosts_served_by_cluster(node: Option<&Destination>, hosts: &[String]) -> Vec<String> {
     let Ok((_link, api)) = open_api("the server", node).await else { return Vec::new() };
     let Ok(published) = api.published().await else { return Vec::new() };
     let mut inside = Vec::new();

@@ -39,7 +39,7 @@ impl Take for Gate {
         let answers = gates::ask_all(session, gate_states, step, &expected, recorder).await;
         let mut impact = Impact::default();
         match &answers {
-            Ok(_) if expected.goes_back => {
+            Ok(_) if expected.is_rolling_back => {
                 gates::wait_for_applications(session, gate_states, (step, &expected), recorder, &mut impact).await?;
                 add_changed(session, &expected, &[], &mut impact).await;
                 read_failed_version_log(session, recorder).await?;
@@ -51,7 +51,7 @@ impl Take for Gate {
                 session.note_on_node(&id, Op::Vouch).await.map_err(|error| link_fault(&error))?;
             }
             Err(StepError::Failed(Fault { kind: FaultKind::GateNo | FaultKind::Inconclusive, .. }))
-                if expected.goes_back =>
+                if expected.is_rolling_back =>
             {
                 read_failed_version_log(session, recorder).await?
             }

@@ -173,8 +173,8 @@ pub(super) async fn guard_after_start(session: &mut Session, recorder: &mut Reco
 /// Whether the next start of K3s rolls a version back, and keeps the data.
 pub(super) fn keeps_data_in_rollback(recorder: &Recorder) -> bool {
     let plan = recorder.plan();
-    match recorder.state().turn() {
-        Some((reached, _)) => plan.class_from(*reached).undos().first() == Some(&Undo::Binary),
+    match recorder.state().rollback_decision() {
+        Some((reached, _)) => plan.rollback_mode_from(*reached).undos().first() == Some(&Undo::Binary),
         None => plan.goal == Goal::Restore && plan.has_step(StepKind::Swap),
     }
 }

@@ -74,7 +74,7 @@ async fn release_lock(cluster: &mut ClusterAccess, recorder: &Recorder) -> Optio
     }
     let mut note = None;
     for _ in 0..TRIES_AT_THE_END {
-        match async { cluster.api().await?.give_kured_lock_back(kured).await }.await {
+        match async { cluster.api().await?.release_kured_lock(kured).await }.await {
             Ok(had_it) => return had_it.then(|| "released kured's lock".to_owned()),
             Err(error) => note = Some(format!("kured's lock stays until it expires: {error}")),
         }

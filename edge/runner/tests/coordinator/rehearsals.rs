@@ -19,10 +19,10 @@ fn failed_rehearsal(state: &StateDir) -> RunDir {
     let mut journal = dir.create(&plan.to_yaml().unwrap(), &facts).unwrap();
     let start = plan.steps().find(|step| step.kind == StepKind::Start).unwrap().id.clone();
     let fault = Some(Fault::new(FaultKind::Failed, "it died"));
-    let cause = belay_engine::TurnCause {
+    let cause = belay_engine::RollbackCause {
         step: Some(start.clone()),
         fault: fault.clone(),
-        ..belay_engine::TurnCause::new(belay_facts::ErrorCode::StepFailed, "it died")
+        ..belay_engine::RollbackCause::new(belay_facts::ErrorCode::StepFailed, "it died")
     };
     for event in [
         Event::Open {

@@ -197,7 +197,7 @@ impl Coordinator {
             return Err(fault(FaultKind::Channel, "the connection broke"));
         }
         let Some(life) = world.k3s else { return check_failed("K3s is down") };
-        let forward = self.state.turn().is_none() && step.kind != StepKind::Baseline;
+        let forward = self.state.rollback_decision().is_none() && step.kind != StepKind::Baseline;
         let expected = if forward { Version::New } else { Version::Old };
         if life.version != expected {
             return check_failed("another version runs");

@@ -143,8 +143,8 @@ impl Coordinator {
                 Answer::Taken { result: fault(FaultKind::Human, "not back"), took: Span::ZERO }
             }
             Act::Take(step) | Act::Confirm(step) => {
-                let goes_back = self.states[plan.node()].turn().is_some();
-                let missing = fence.is_ok().then(|| what_is_missing(cluster, n, plan, step, goes_back)).flatten();
+                let is_rolling_back = self.states[plan.node()].rollback_decision().is_some();
+                let missing = fence.is_ok().then(|| what_is_missing(cluster, n, plan, step, is_rolling_back)).flatten();
                 let would_reboot = step.kind == StepKind::Reboot && !cluster.nodes[n].has_target;
                 let refusal = self.states[plan.node()].reason_against_reboot().filter(|_| would_reboot);
                 let fence = fence.and(refusal.map_or(Ok(()), |why| fault(FaultKind::Refused, why)));
@@ -168,7 +168,7 @@ impl Coordinator {
                         self.parts[place].waits = Some(act);
                         return Ok(());
                     }
-                    _ => take(cluster, n, plan, step, goes_back)?,
+                    _ => take(cluster, n, plan, step, is_rolling_back)?,
                 };
                 Answer::Taken { result: result.map(|()| Value::Null), took: Span::ZERO }
             }
@@ -221,7 +221,7 @@ impl Coordinator {
 }
 
 /// What a step waits for, as the fault with which it ends if that takes too long.
-fn what_is_missing(cluster: &Cluster, n: usize, plan: &NodePlan, step: &Step, goes_back: bool) -> Option<Fault> {
+fn what_is_missing(cluster: &Cluster, n: usize, plan: &NodePlan, step: &Step, is_rolling_back: bool) -> Option<Fault> {
     let node = &cluster.nodes[n];
     let serves = if node.is_server {
         cluster.serves(node.data)
@@ -229,7 +229,7 @@ fn what_is_missing(cluster: &Cluster, n: usize, plan: &NodePlan, step: &Step, go
         cluster.serves(Data::Present) || cluster.serves(Data::Restored)
     };
     // On the way back, a server whose own etcd does not serve may always be stopped.
-    let asks_others = plan.way_back.class.is_of_member() && !(goes_back && !(node.is_up && serves));
+    let asks_others = plan.way_back.class.has_shared_datastore() && !(is_rolling_back && !(node.is_up && serves));
     match step.kind {
         StepKind::Reboot if node.has_target => None,
         StepKind::Quorum | StepKind::Stop | StepKind::Reboot if asks_others => {
@@ -251,7 +251,7 @@ fn take(
     n: usize,
     plan: &NodePlan,
     step: &Step,
-    goes_back: bool,
+    is_rolling_back: bool,
 ) -> Result<Result<(), Fault>, String> {
     let had_quorum = cluster.serves(Data::Present);
     let is_bad = cluster.bad_on == Some(n) && (step.kind == StepKind::Soak || !cluster.is_bad_late);
@@ -261,7 +261,7 @@ fn take(
         StepKind::Swap | StepKind::SwapBack | StepKind::Restore if node.is_up && !node.is_done(step.kind) => {
             return Ok(fault(FaultKind::Stale, "K3s has run since the stop"));
         }
-        StepKind::Gate | StepKind::Soak if node.has_target == goes_back || node.has_target && is_bad => {
+        StepKind::Gate | StepKind::Soak if node.has_target == is_rolling_back || node.has_target && is_bad => {
             return Ok(fault(FaultKind::GateNo, "not well"));
         }
         StepKind::Stop if is_bad && plan.is_restored_together() => return Ok(fault(FaultKind::Failed, "K3s hangs")),
@@ -284,9 +284,9 @@ fn take(
         StepKind::Restore if !node.is_done(StepKind::Restore) => cluster.restore(n, revision())?,
         StepKind::Start => {
             node.start();
-            node.is_away &= !goes_back;
+            node.is_away &= !is_rolling_back;
         }
-        StepKind::Gate => (node.vouched, node.is_away, node.is_cordoned) = (!goes_back, false, false),
+        StepKind::Gate => (node.vouched, node.is_away, node.is_cordoned) = (!is_rolling_back, false, false),
         StepKind::Drain => {
             node.is_cordoned = true;
             if cluster.budget_on == Some(n) {

@@ -130,10 +130,10 @@ fn each_deliberate_bug_in_the_rules_of_a_cluster_is_found() {
 
 #[test]
 fn the_first_server_that_decides_binds_the_others() {
-    use belay_engine::{Act, Command, RestoreDecision, TurnCause};
+    use belay_engine::{Act, Command, RestoreDecision, RollbackCause};
     use belay_plan::{Reached, Step, StepKind};
     let step = Step { kind: StepKind::Restore, ..given::upgrade(3, false).nodes[0].steps().next().unwrap().clone() };
-    let cause = TurnCause { asked: true, ..TurnCause::new(belay_facts::ErrorCode::RolledBack, String::new()) };
+    let cause = RollbackCause { asked: true, ..RollbackCause::new(belay_facts::ErrorCode::RolledBack, String::new()) };
     let halts_after = |first: Command, halt| {
         let mut restore_decision = RestoreDecision::Open;
         restore_decision.decide(false, None, |_| Act::Begin(first));

@@ -124,7 +124,10 @@ fn check_end(cluster: &Cluster, belay: &Coordinator, nodes: &[usize]) -> Result<
             // Nothing leads back from a bad kernel.
             _ if cluster.scenario.reboots() => cluster.bad_on == Some(*n),
             _ if plan.way_back.class != RollbackMode::LastMember => false,
-            _ => cluster.bad_on == Some(*n) || belay.states[plan.node()].turn().is_some() && cluster.nodes[*n].started,
+            _ => {
+                cluster.bad_on == Some(*n)
+                    || belay.states[plan.node()].rollback_decision().is_some() && cluster.nodes[*n].started
+            }
         };
         ensure(is_true, &format!("the end of {} is wrong", plan.node()))?;
     }

@@ -1,7 +1,7 @@
 use std::path::PathBuf;
 
 use belay_facts::Span;
-use belay_operations::request::Rehearsed;
+use belay_operations::request::RehearsalOptions;
 use belay_operations::{Error, Mode, Request};
 
 use super::shared::{ApplicationCheckArgs, ApprovalArgs, IdentityArgs, SourceArgs, TargetArgs};
@@ -29,7 +29,7 @@ pub struct RehearseArgs {
 impl RehearseArgs {
     pub fn request(self) -> Result<(Request, Mode), Error> {
         let Self { target, soak, stay, approval, clone, own_checks, source } = self;
-        let release = Rehearsed {
+        let release = RehearsalOptions {
             to: target.required()?,
             allows_hops: true,
             soak,
@@ -69,7 +69,7 @@ pub struct CloneArgs {
 }
 
 impl CloneArgs {
-    pub fn request(self, release: Option<Box<Rehearsed>>) -> (Request, Mode) {
+    pub fn request(self, release: Option<Box<RehearsalOptions>>) -> (Request, Mode) {
         (
             Request::Rehearse { release, from: self.identity.opening(self.backup) },
             if self.dry_run { Mode::DryRun } else { Mode::Yes },

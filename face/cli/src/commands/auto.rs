@@ -10,7 +10,7 @@ mod status;
 use belay_checks::Wanted;
 use belay_facts::Span;
 use belay_operations::{
-    Context, Error, Exit, defaults::read_defaults, ensure_root_on_server, open_run, recipients, rest_if_done,
+    Context, Error, Exit, defaults::read_defaults, disable_timer_if_idle, ensure_root_on_server, open_run, recipients,
     unattended::Source, unattended::remove_metrics,
 };
 use belay_policy::{Switch, UpgradePolicy};
@@ -109,7 +109,7 @@ async fn set_switch(context: &Context, switch: &Switch, dry_run: bool) -> Result
     if !dry_run {
         let had_cleaned = context.state.auto().memory().cleaned.is_some();
         context.state.auto().keep_switch(switch)?;
-        rest_if_done(context);
+        disable_timer_if_idle(context);
         if !switch.enabled {
             remove_metrics();
             if had_cleaned {

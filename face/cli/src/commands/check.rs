@@ -16,7 +16,7 @@ use crate::terminal::details_hint;
 
 pub async fn check(context: &Context, args: CheckArgs, format: Output) -> Result<Exit, Error> {
     if let Some(file) = &args.checks {
-        return run_application_checks(context, file, format).await;
+        return check_applications(context, file, format).await;
     }
     let limit = match args.fail_on.unwrap_or(if args.since.is_some() { FailOn::Warn } else { FailOn::Block }) {
         FailOn::Info => Some(Severity::Info),
@@ -134,13 +134,13 @@ fn print_for_ci(checked: &Checked, judged_by: &Known, limit: Option<Severity>, f
 }
 
 /// Runs only the application checks in `file`. The exit code is 1 if one fails.
-async fn run_application_checks(context: &Context, file: &Path, format: Output) -> Result<Exit, Error> {
+async fn check_applications(context: &Context, file: &Path, format: Output) -> Result<Exit, Error> {
     if !matches!(format, Output::Text | Output::Json) {
         return Err(Error::usage("--checks supports only text and json output")
             .with_hint("omit --output, or use --output json"));
     }
     let checks = read_check_file(file)?;
-    let answers = belay_runner::ask_own_checks(context.node(), &checks).await?;
+    let answers = belay_runner::run_application_checks(context.node(), &checks).await?;
     let (mut models, mut text) = (Vec::new(), String::new());
     for (check, answer) in checks.iter().zip(&answers) {
         let (Ok(says) | Err(says)) = answer;

@@ -2,9 +2,9 @@
 
 use belay_facts::ErrorCode;
 use belay_messages::{Level, Message, Topic, deliver_about};
-use belay_operations::{Context, Error, Exit, notify_file, recipients, usual_file};
+use belay_operations::{Context, Error, Exit, default_notify_file, notify_file, recipients};
 use belay_report::Mark;
-use belay_runner::leads_into_cluster;
+use belay_runner::hosts_served_by_cluster;
 use serde_json::json;
 
 use crate::args::OutputFormat;
@@ -15,7 +15,7 @@ pub async fn notify(context: &Context) -> Result<Exit, Error> {
     if recipients.is_empty() {
         let why = match notify_file() {
             Some(file) => format!("{} lists no recipients", file.display()),
-            None => format!("there is no {}, so no notifications are sent", usual_file().display()),
+            None => format!("there is no {}, so no notifications are sent", default_notify_file().display()),
         };
         return Err(Error::refused(ErrorCode::NotFound, why)
             .with_hint("add a recipient to that file; see docs/manual/notifications.md for an example"));
@@ -33,7 +33,7 @@ pub async fn notify(context: &Context) -> Result<Exit, Error> {
     // The user is present, so this message also clears all outstanding alerts.
     let deliveries = deliver_about(context.state.path(), Topic::Run, &recipients, &message).await;
     let hosts: Vec<String> = recipients.iter().filter_map(|recipient| recipient.host()).collect();
-    let inside = leads_into_cluster(context.node(), &hosts).await;
+    let inside = hosts_served_by_cluster(context.node(), &hosts).await;
     match output::format() {
         OutputFormat::Json => output::json(&json!({ "deliveries": deliveries, "in-this-cluster": inside }))?,
         OutputFormat::Text => {

@@ -43,7 +43,7 @@ fn results(finding: &Finding, state: &str) -> Vec<Json> {
     let (in_folders, others): (Vec<&String>, Vec<&String>) = finding
         .evidence
         .iter()
-        .partition(|evidence| Finding::place_in_evidence(evidence).is_some_and(|(file, _)| !file.starts_with('/')));
+        .partition(|evidence| Finding::location_in_evidence(evidence).is_some_and(|(file, _)| !file.starts_with('/')));
     if in_folders.is_empty() {
         let locations = std::iter::once(logical).chain(others.into_iter().filter_map(|evidence| physical(evidence)));
         return vec![result(finding, state, &description(finding), "", locations.collect())];
@@ -83,7 +83,7 @@ fn without_line(evidence: &str) -> String {
 
 /// The physical location of evidence that contains `file:line`; `None` for any other.
 fn physical(evidence: &str) -> Option<Json> {
-    let (file, line) = Finding::place_in_evidence(evidence)?;
+    let (file, line) = Finding::location_in_evidence(evidence)?;
     let region = json!({ "startLine": line });
     let artifact = if file.starts_with('/') {
         json!({ "uri": format!("file://{file}") })

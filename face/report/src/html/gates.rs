@@ -1,7 +1,7 @@
 use belay_engine::Verdict;
 use belay_facts::{RehearsalOutcome, Span};
 use belay_plan::{Reached, StepKind};
-use belay_report_model::{GateReport, NodeReport, TurnReport};
+use belay_report_model::{GateReport, NodeReport, RollbackReport};
 use maud::{Markup, html};
 
 use super::{section, steps, value};
@@ -10,8 +10,9 @@ use crate::{clock, date_and_time, duration};
 /// Why the run was rolled back.
 pub(super) fn turn(report: &NodeReport, rehearsal: Option<&belay_facts::Rehearsal>) -> Markup {
     // A rehearsal always rolls back after its last step, so that rollback has no cause to show.
-    let is_planned =
-        |turn: &TurnReport| turn.asked && rehearsal.is_some_and(|result| result.outcome != RehearsalOutcome::Halted);
+    let is_planned = |turn: &RollbackReport| {
+        turn.asked && rehearsal.is_some_and(|result| result.outcome != RehearsalOutcome::Halted)
+    };
     let content = report.turn.as_ref().filter(|turn| !is_planned(turn)).map(|turn| {
         html! {
             (decision(turn))
@@ -22,7 +23,7 @@ pub(super) fn turn(report: &NodeReport, rehearsal: Option<&belay_facts::Rehearsa
 }
 
 /// A decision to roll back, or to switch to another rollback mode.
-fn decision(turn: &TurnReport) -> Markup {
+fn decision(turn: &RollbackReport) -> Markup {
     html! {
             // Omit the reason if it only repeats the result of a health check.
             @if turn.gates.is_empty() { p.why { (turn.why) } }

@@ -24,7 +24,7 @@ fn row(index: usize, node: &NodeReport) -> Markup {
         tr {
             td { a href={ "#node" (index) } { b { (node.node) } } } td { (node.from) } td { (node.to) }
             td.(class_and_name(node.state()).0) { span.sign { (node.result_name()) } }
-            td { @if let Some(took) = node.turn_took() { (duration(took)) } }
+            td { @if let Some(took) = node.work_duration() { (duration(took)) } }
             td { @if node.api.probes > 0 { (node.api.parts().0) } }
             td { @if let Some(found) = &node.disturbed { (found.count()) " of " (found.pods) } }
         }

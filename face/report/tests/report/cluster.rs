@@ -60,7 +60,7 @@ fn only_a_guard_that_would_go_back_is_named() {
     let is_named = |until| {
         let mut story = Story::begin();
         story.forward(until);
-        story.report().nodes[0].guard_sentence().is_some()
+        story.report().nodes[0].watchdog_warning().is_some()
     };
     let before = [
         StepKind::ArmGuard,

@@ -48,10 +48,10 @@ pub fn live_on(
             Command::Do { step, attempt } => {
                 let fate = fates.next().unwrap_or(Fate::Fine);
                 if matches!(fate, Fate::Asked)
-                    && let Some(Command::Turn { reached, cause }) = life.state.ask_back(plan, &Halt::CtrlC)
+                    && let Some(Command::Turn { reached, cause }) = life.state.request_rollback(plan, &Halt::CtrlC)
                 {
                     if reached != Reached::Prepared && life.generation >= world.fence {
-                        world.turned = Some(plan.class_from(reached));
+                        world.turned = Some(plan.rollback_mode_from(reached));
                     }
                     life.record(Event::Turn { reached, cause });
                     continue;
@@ -76,7 +76,8 @@ pub fn live_on(
                         match world.ask(generation, step.kind) {
                             Ok(()) => {
                                 // The runner tells the node that the gates said yes before it journals the outcome.
-                                world.vouched |= step.kind == StepKind::Gate && life.state.turn().is_none();
+                                world.vouched |=
+                                    step.kind == StepKind::Gate && life.state.rollback_decision().is_none();
                                 life.record(outcome(true, None));
                             }
                             Err(kind) => life.record(outcome(false, fault(kind))),
@@ -109,7 +110,7 @@ pub fn live_on(
             }
             Command::Turn { reached, cause } => {
                 if reached != Reached::Prepared && life.generation >= world.fence {
-                    world.turned = Some(plan.class_from(reached));
+                    world.turned = Some(plan.rollback_mode_from(reached));
                 }
                 life.record(Event::Turn { reached, cause });
             }

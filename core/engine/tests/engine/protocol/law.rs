@@ -234,7 +234,7 @@ impl Law {
         let resumes = format!("{state:?}");
         let resumes = resumes.split_once("resumes: ").and_then(|(_, rest)| rest.split_once(',')).unwrap();
         let resumes: u16 = resumes.0.parse().unwrap();
-        steps.sum::<u16>() + resumes + u16::from(state.turn().is_some()) + u16::from(state.end().is_some())
+        steps.sum::<u16>() + resumes + u16::from(state.rollback_decision().is_some()) + u16::from(state.end().is_some())
     }
 
     fn stand(&self, state: &RunState) -> Standing {
@@ -248,9 +248,9 @@ impl Law {
         };
         Standing {
             next,
-            turned: state.turn().is_some(),
+            turned: state.rollback_decision().is_some(),
             ended: state.end().map(End::of),
-            may_ask: state.ask_back(&self.plan, &Halt::CtrlC).is_some(),
+            may_ask: state.request_rollback(&self.plan, &Halt::CtrlC).is_some(),
             progress: self.progress(state),
         }
     }

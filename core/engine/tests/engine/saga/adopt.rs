@@ -20,7 +20,7 @@ fn after_the_guard_has_ended_the_run_only_the_gates_are_asked() {
         let record = belay_engine::Record { event, ..records[begun].clone() };
         state.apply(&plan, &record).unwrap();
     };
-    let Some(Command::Turn { reached, cause }) = state.ask_back(&plan, &Halt::CtrlC) else { panic!() };
+    let Some(Command::Turn { reached, cause }) = state.request_rollback(&plan, &Halt::CtrlC) else { panic!() };
     apply(&mut state, Event::Turn { reached, cause });
     let history =
         NodeHistory { ended: Some("unchanged".into()), guard: Some("the guard".into()), ..NodeHistory::default() };
@@ -65,7 +65,7 @@ fn a_step_without_attempts_left_is_not_taken_over_from_the_node() {
     let apply = |state: &mut RunState, event| {
         state.apply(&plan, &belay_engine::Record { event, ..records[begun].clone() }).unwrap();
     };
-    let Some(Command::Turn { reached, cause }) = state.ask_back(&plan, &Halt::CtrlC) else { panic!() };
+    let Some(Command::Turn { reached, cause }) = state.request_rollback(&plan, &Halt::CtrlC) else { panic!() };
     apply(&mut state, Event::Turn { reached, cause });
     let undo = state.undo_to_adopt(&plan, false).unwrap();
     for attempt in 1..=3 {
@@ -90,7 +90,7 @@ fn a_later_resume_takes_over_the_start_after_the_guard_has_ended_the_run() {
     let apply = |state: &mut RunState, event| {
         state.apply(&plan, &belay_engine::Record { event, ..records[begun].clone() }).unwrap();
     };
-    let Some(Command::Turn { reached, cause }) = state.ask_back(&plan, &Halt::CtrlC) else { panic!() };
+    let Some(Command::Turn { reached, cause }) = state.request_rollback(&plan, &Halt::CtrlC) else { panic!() };
     apply(&mut state, Event::Turn { reached, cause });
     let undo = state.undo_to_adopt(&plan, false).unwrap();
     for event in state.adopted_steps(&plan, &undo, &serde_json::Value::Null, false) {

@@ -57,7 +57,7 @@ fn a_run_with_unknown_steps_is_not_continued() {
         let mut state = RunState::replay(&plan, &records).unwrap();
         assert!(state.unknown().is_some_and(|unknown| unknown.contains(named)), "{named}: {:?}", state.unknown());
         assert!(matches!(state.next(&plan), Command::Leave { .. }));
-        assert_eq!((state.ask_back(&plan, &Halt::CtrlC), state.is_over()), (None, false));
+        assert_eq!((state.request_rollback(&plan, &Halt::CtrlC), state.is_over()), (None, false));
         // The records that follow are not checked, but the end of the run is recognised.
         for event in [
             json!({"ev": "outcome", "step": "n1.defrag", "ok": true, "took": "1s"}),

@@ -13,7 +13,7 @@ fn swapping_back(plan: &NodePlan) -> (RunState, Record) {
     let start = records.iter().position(start).unwrap();
     let mut state = RunState::replay(plan, &records[..start]).unwrap();
     let last = records[start].clone();
-    let Some(Command::Turn { reached, cause }) = state.ask_back(plan, &Halt::CtrlC) else { panic!() };
+    let Some(Command::Turn { reached, cause }) = state.request_rollback(plan, &Halt::CtrlC) else { panic!() };
     assert_eq!(reached, Reached::Stopped);
     state.apply(plan, &Record { event: Event::Turn { reached, cause }, ..last.clone() }).unwrap();
     let Command::Do { step, attempt } = state.next(plan) else { panic!() };
@@ -39,7 +39,7 @@ fn the_kept_copy_can_be_put_back_after_a_boot_has_started_the_new_version() {
                 Event::Outcome { step, ok: true, proof, fault: None, took }
             },
         );
-        assert_eq!(state.turn().unwrap().0, Reached::Started);
+        assert_eq!(state.rollback_decision().unwrap().0, Reached::Started);
         // K3s is already stopped, so the next step is `start`.
         let Command::Do { step, .. } = state.next(&plan) else { panic!("{:?}", state.next(&plan)) };
         assert_eq!(step.kind, StepKind::Start);
@@ -63,7 +63,7 @@ fn otherwise_no_second_way_back_follows_a_swap_back() {
         let (step, proof, took) = ("n1.back.swap-back".to_owned(), json!({ "new-ran": ran }), Span::ZERO);
         let event = Event::Outcome { step, ok: true, proof, fault: None, took };
         state.apply(&plan, &Record { event, ..last.clone() }).unwrap();
-        assert_eq!(state.turn().unwrap().0, Reached::Stopped);
+        assert_eq!(state.rollback_decision().unwrap().0, Reached::Stopped);
         let mut ended = None;
         while ended.is_none() {
             match state.next(&plan) {

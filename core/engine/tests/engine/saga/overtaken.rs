@@ -25,7 +25,7 @@ fn a_run_stays_open_if_another_of_its_coordinators_has_taken_the_node() {
         apply(&mut state, outcome);
         if open {
             assert!(matches!(state.next(&plan), Command::Leave { .. }), "{:?}", state.next(&plan));
-            assert_eq!(state.ask_back(&plan, &Halt::CtrlC), None);
+            assert_eq!(state.request_rollback(&plan, &Halt::CtrlC), None);
             apply(&mut state, Event::Resumed { by: "t".into(), belay: "0".into(), back: false });
             assert!(matches!(state.next(&plan), Command::Probe { .. }), "{:?}", state.next(&plan));
         } else {
@@ -78,7 +78,7 @@ fn a_superseded_coordinator_leaves_the_run_open_and_a_resume_probes_its_last_ste
         }
     }
     assert!(matches!(life.state.next(&plan), Command::Leave { .. }), "{:?}", life.state.next(&plan));
-    assert_eq!(life.state.ask_back(&plan, &Halt::CtrlC), None, "it no longer decides for the node");
+    assert_eq!(life.state.request_rollback(&plan, &Halt::CtrlC), None, "it no longer decides for the node");
     // Belay once took over the same turn of the node again and again.
     let history = NodeHistory { turned: true, ..NodeHistory::default() };
     assert_eq!(life.state.adopted_turn(&plan, &history), None);

@@ -1,6 +1,6 @@
 //! Tests the order of the ways back, and what happens if a user asks to go back.
 
-use belay_engine::{Command, EndState, Event, FaultKind, Halt, RunState, TurnCause};
+use belay_engine::{Command, EndState, Event, FaultKind, Halt, RollbackCause, RunState};
 use belay_plan::{GateName, NodePlan, Reached};
 
 use super::model::{Binary, Fate, Life, binary, fault, live, live_on, made, turns};
@@ -11,9 +11,11 @@ fn a_run_that_goes_back_cannot_turn_back_again() {
     let mut life = Life { plan: &plan, records: Vec::new(), state: RunState::default(), generation: 1 };
     let (from, to) = (plan.from.clone(), plan.to.clone());
     life.record(Event::Open { plan: plan.digest, from, to, by: "t".into(), belay: "0".into() });
-    let Some(Command::Turn { reached, cause }) = life.state.ask_back(&plan, &Halt::CtrlC) else { panic!("no turn") };
+    let Some(Command::Turn { reached, cause }) = life.state.request_rollback(&plan, &Halt::CtrlC) else {
+        panic!("no turn")
+    };
     life.record(Event::Turn { reached, cause });
-    assert_eq!(life.state.ask_back(&plan, &Halt::CtrlC), None);
+    assert_eq!(life.state.request_rollback(&plan, &Halt::CtrlC), None);
 }
 
 /// The old version runs again with the data that the new one wrote.
@@ -74,10 +76,10 @@ fn only_a_health_check_of_k3s_itself_leads_to_the_copy() {
 /// Only class `binary` has a second way back, and only after the new version was started.
 #[test]
 fn a_second_turn_is_refused_if_the_plan_has_no_second_way_back() {
-    let cause = TurnCause {
+    let cause = RollbackCause {
         asked: true,
         fault: fault(FaultKind::GateNo),
-        ..TurnCause::new(belay_facts::ErrorCode::RolledBack, "test")
+        ..RollbackCause::new(belay_facts::ErrorCode::RolledBack, "test")
     };
     for (plan, first, second, allowed) in [
         (binary(), Reached::Started, Reached::SwappedBack, true),

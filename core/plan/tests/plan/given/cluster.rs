@@ -1,7 +1,7 @@
 //! A cluster of several servers and two agents, and what its nodes have kept to go back with.
 
 use belay_facts::{CopyKind, DatastoreKind, Digest, EtcdMember, Facts, K3sVersion, NodeRole, RollbackMode, Span};
-use belay_plan::{Artifact, ClusterRequest, EarlierState, GoingBack, Part, Plan, PlanRequest, plan_cluster};
+use belay_plan::{Artifact, ClusterRequest, EarlierState, Part, Plan, PlanRequest, RollbackPlanner, plan_cluster};
 use belay_steps::{Credentials, Earlier, EarlierNode, NodeTarget, Restorable};
 
 pub const OLD: &str = "v1.35.4+k3s1";
@@ -130,8 +130,8 @@ pub fn backup(servers: usize) -> EarlierState {
 }
 
 /// The upgraded cluster. The nodes in `binaries` are to get their earlier one back.
-pub fn going_back(servers: usize, binaries: &[&str]) -> GoingBack {
-    GoingBack {
+pub fn going_back(servers: usize, binaries: &[&str]) -> RollbackPlanner {
+    RollbackPlanner {
         facts: facts(servers, NEW),
         ssh: Default::default(),
         binaries: binaries.iter().map(|name| ((*name).to_owned(), copy(CopyKind::Kept))).collect(),
@@ -153,7 +153,7 @@ pub fn on_database(mut facts: Facts) -> Facts {
 }
 
 /// An upgraded cluster on PostgreSQL, and its backup from before.
-pub fn database_and_backup(servers: usize) -> (GoingBack, EarlierState) {
+pub fn database_and_backup(servers: usize) -> (RollbackPlanner, EarlierState) {
     let (mut back, mut backup) = (going_back(servers, &AGENTS), backup(servers));
     back.facts = on_database(back.facts);
     backup.server.members.clear();

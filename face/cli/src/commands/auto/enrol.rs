@@ -32,7 +32,7 @@ pub async fn enrol(context: &Context, args: &EnrolArgs, dry_run: bool) -> Result
         _ if dry_run => "",
         (true, _) => "The key was removed. New nodes are no longer enrolled automatically.\n",
         (false, false) => "Fix the errors above, then run again: belay auto enrol\n",
-        (false, true) if context.state.auto().wants_passes() => "Next: belay auto status\n",
+        (false, true) if context.state.auto().are_scheduled_runs_enabled() => "Next: belay auto status\n",
         (false, true) => "Next: belay auto enable, or belay upgrade\n",
     };
     output::show(&json!({ "nodes": nodes, "dry-run": dry_run }), || {

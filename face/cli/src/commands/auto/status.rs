@@ -1,6 +1,6 @@
 //! `belay auto status`: shows the policy, the last reconciliation, and what a reconciliation would do now.
 
-use belay_operations::{Context, Error, Exit, unattended::Source, unattended::foresee_pass};
+use belay_operations::{Context, Error, Exit, unattended::Source, unattended::preview_reconciliation};
 use belay_policy::{State, Switch, write_policy_file};
 use belay_report::date_and_time;
 use belay_runner::Clock;
@@ -12,7 +12,7 @@ pub async fn show_status(context: &Context, switch: &Switch) -> Result<Exit, Err
     // If the policy cannot be read, the status reports the reason.
     let source = Source::read().await.ok();
     let last_pass = context.state.auto().memory().last_pass;
-    let (now, exit) = foresee_pass(context, false).await;
+    let (now, exit) = preview_reconciliation(context, false).await;
     if output::format() == OutputFormat::Json {
         output::json(&serde_json::json!({
             "enabled": switch.enabled,

@@ -12,7 +12,7 @@ use crate::quantity;
 /// The point at which the rollback started, and why.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct TurnReport {
+pub struct RollbackReport {
     pub at: Timestamp,
     /// How far the run had progressed, which determines what the rollback must undo.
     pub reached: Reached,
@@ -31,7 +31,7 @@ pub struct TurnReport {
     pub back_after: Option<Span>,
 }
 
-impl TurnReport {
+impl RollbackReport {
     #[must_use]
     pub fn is_by_user(&self) -> bool {
         self.asked || self.code == ErrorCode::Halted
@@ -50,7 +50,7 @@ pub(super) fn rollback_started_by(
     records: &[Record],
     record_index: Option<usize>,
     gates: &[GateReport],
-) -> Option<TurnReport> {
+) -> Option<RollbackReport> {
     let record = records.get(record_index?)?;
     let Event::Turn { reached, cause } = &record.event else { return None };
     let is_cause = |gate: &&GateReport| cause.step.as_ref() == Some(&gate.step) && gate.answer.verdict != Verdict::Yes;
@@ -60,7 +60,7 @@ pub(super) fn rollback_started_by(
         gates.iter().rfind(is_same).is_some_and(|last| std::ptr::eq(last, *gate))
     };
     let last_gate_record = records.iter().skip(record_index?).rfind(|later| matches!(later.event, Event::Gate { .. }));
-    Some(TurnReport {
+    Some(RollbackReport {
         at: record.at,
         reached: *reached,
         asked: cause.asked,

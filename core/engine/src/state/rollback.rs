@@ -9,12 +9,13 @@ use belay_plan::{GateName, NodePlan, Reached, Step, StepKind};
 use serde_json::Value;
 
 use super::{RunState, StepState};
-use crate::{Command, EndState, Fault, FaultKind, MAX_TRIES, TurnCause};
+use crate::{Command, EndState, Fault, FaultKind, MAX_TRIES, RollbackCause};
 
 impl RunState {
     /// Starts the planned rollback after the last step of a run on a clone.
     pub(super) fn start_planned_rollback(&self, plan: &NodePlan) -> Command {
-        let cause = TurnCause { asked: true, ..TurnCause::new(ErrorCode::RolledBack, "the rollback is tested too") };
+        let cause =
+            RollbackCause { asked: true, ..RollbackCause::new(ErrorCode::RolledBack, "the rollback is tested too") };
         Command::Turn { reached: self.reached(plan), cause }
     }
 
@@ -58,7 +59,7 @@ impl RunState {
         let has_new_version_run = self.stored_proof(step).is_some_and(belay_steps::stored::has_new_version_run);
         let is_swap_back = || plan.any_step(step).is_some_and(|step| step.kind == StepKind::SwapBack);
         let Some((reached @ Reached::Stopped, _)) = &mut self.turn else { return };
-        if !has_new_version_run || !is_swap_back() || !plan.has_second_way_back_from(Reached::Started) {
+        if !has_new_version_run || !is_swap_back() || !plan.has_second_rollback_from(Reached::Started) {
             return;
         }
         *reached = Reached::Started;
@@ -120,18 +121,18 @@ impl RunState {
         fault: Option<&Fault>,
     ) -> Option<Command> {
         let (reached, first_cause) = self.turn.as_ref()?;
-        if !plan.has_second_way_back_from(*reached) || step.kind == StepKind::Cleanup {
+        if !plan.has_second_rollback_from(*reached) || step.kind == StepKind::Cleanup {
             return None;
         }
         if plan.verifies_data && !self.may_be_about_data(plan, step, fault) {
             return None;
         }
         let code = fault.map_or(ErrorCode::Interrupted, |fault| fault.code);
-        let cause = TurnCause {
+        let cause = RollbackCause {
             step: Some(step.id.clone()),
             asked: first_cause.asked,
             fault: fault.cloned(),
-            ..TurnCause::new(code, why)
+            ..RollbackCause::new(code, why)
         };
         Some(Command::Turn { reached: Reached::SwappedBack, cause })
     }

@@ -4,7 +4,7 @@ use maud::{Markup, html as markup};
 use super::section;
 use crate::duration;
 use crate::impact_text::measured;
-use crate::sites_text::unwatched_time;
+use crate::routes_text::unwatched_time;
 
 /// The Ingress routes that responded before the upgrade, and how they respond now.
 pub(super) fn sites(report: &Report) -> Markup {

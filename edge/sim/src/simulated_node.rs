@@ -10,12 +10,12 @@ use crate::node_run::Op;
 use crate::{Shape, World, places};
 
 /// A simulated node in an upgrade.
-pub struct SmallNode {
+pub struct SimulatedNode {
     world: World,
     pub generation: u64,
 }
 
-impl SmallNode {
+impl SimulatedNode {
     /// A node with a running K3s. `None` when there is no plan of this class.
     #[must_use]
     pub fn new(seed: u64, class: RollbackMode) -> Option<Self> {

@@ -9,7 +9,7 @@ use crate::{EndState, Fault, Halt};
 /// Why a node's run rolls back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "StoredCause")]
-pub struct TurnCause {
+pub struct RollbackCause {
     /// The step that caused the rollback.
     pub step: Option<String>,
     /// Whether a user asked for it.
@@ -24,7 +24,7 @@ pub struct TurnCause {
     pub halted: Option<String>,
 }
 
-impl TurnCause {
+impl RollbackCause {
     #[must_use]
     pub fn new(code: ErrorCode, why: impl Into<String>) -> Self {
         Self { step: None, asked: false, code, why: why.into(), fault: None, halted: None }
@@ -57,7 +57,7 @@ struct StoredCause {
     halted: Option<String>,
 }
 
-impl From<StoredCause> for TurnCause {
+impl From<StoredCause> for RollbackCause {
     fn from(StoredCause { step, asked, code, why, fault, halted }: StoredCause) -> Self {
         let (code, halted) = match code {
             Some(code) => (code, halted),
@@ -105,8 +105,8 @@ mod tests {
     #[test]
     fn the_sentence_decides_only_if_a_cause_has_no_code() {
         let mut stored = json!({ "step": null, "asked": false, "why": "interrupted by Ctrl-C" });
-        assert_eq!(TurnCause::deserialize(&stored).unwrap().code, ErrorCode::Halted);
+        assert_eq!(RollbackCause::deserialize(&stored).unwrap().code, ErrorCode::Halted);
         stored["code"] = json!("step-failed");
-        assert_eq!(TurnCause::deserialize(&stored).unwrap().code, ErrorCode::StepFailed);
+        assert_eq!(RollbackCause::deserialize(&stored).unwrap().code, ErrorCode::StepFailed);
     }
 }

@@ -14,8 +14,8 @@ use belay_runner::{AutoDir, Clock, StateDir};
 use super::announce::{notify_of_reconciliation, with_fault_of_notify_file, write_metrics, write_status};
 use super::backups::{back_up_if_due, clean_up_if_due, notify_of_backups};
 use super::hop::{download_next_hop, prepare_next_hop, prepare_rehearsed_hop, status_of_refusal};
-use super::look::{Observation, observe, status_of_error};
 use super::newer_plan::with_newer_plan;
+use super::observe::{Observation, observe, status_of_error};
 use super::open_run::finish_open_run;
 use super::publish::publish;
 use super::reboot::{ensure_reboot_succeeded, prepare_reboot, status_of_failed_reboot};
@@ -49,7 +49,7 @@ struct Pass<'a> {
 /// Reconciles the policy once. Returns the resulting status and the exit code.
 pub async fn make_pass(context: &Context, mode: Mode) -> Result<(PolicyStatus, Exit), Error> {
     let auto = context.state.auto();
-    let Some(_lock) = auto.lock_for_pass()? else {
+    let Some(_lock) = auto.lock_for_scheduled_run()? else {
         let running =
             (PolicyStatus::new(State::Running, "another reconciliation is in progress".to_owned()), Exit::Done);
         return Ok(report_stuck_pass(&context.state).await.map_or(running, |stuck| (stuck, Exit::NeedsHuman)));
@@ -91,7 +91,7 @@ pub async fn make_pass(context: &Context, mode: Mode) -> Result<(PolicyStatus, E
 }
 
 /// What a reconciliation would do now. With `with_plan`, also creates and shows the plan of an upgrade that is due.
-pub async fn foresee_pass(context: &Context, with_plan: bool) -> (PolicyStatus, Exit) {
+pub async fn preview_reconciliation(context: &Context, with_plan: bool) -> (PolicyStatus, Exit) {
     let context = &context.for_pass();
     let mut memory = context.state.auto().memory();
     let observation = Box::pin(observe(context, &mut memory)).await;
@@ -260,7 +260,7 @@ impl Pass<'_> {
         let permission = match self.observe().await.decision {
             Decision::Work(now)
                 if (&now.options, &now.situation.running) == (&work.options, &work.situation.running)
-                    && auto.wants_passes() =>
+                    && auto.are_scheduled_runs_enabled() =>
             {
                 now.permission
             }

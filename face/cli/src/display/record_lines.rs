@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_engine::{EndState, Event, Fault, Outage, Record, TurnCause, Verdict};
+use belay_engine::{EndState, Event, Fault, Outage, Record, RollbackCause, Verdict};
 use belay_facts::Span;
 use belay_plan::{Goal, NodePlan, Reached, RollbackMode, StepKind};
 use belay_report::{
@@ -62,7 +62,7 @@ impl RecordLines {
             goal: plan.goal,
             column: if style.brief { Declaration::TITLE_WIDTH } else { NAME_WIDTH },
             end: None,
-            is_the_api: !plan.way_back.class.is_of_member() || plan.expect.api_gap != Span::ZERO,
+            is_the_api: !plan.way_back.class.has_shared_datastore() || plan.expect.api_gap != Span::ZERO,
             title: title(plan.goal, &plan.from, &plan.to, plan.node()),
             rollback_heading: if plan.goal == Goal::Reboot {
                 "Ending without a reboot".to_owned()
@@ -259,7 +259,7 @@ impl RecordLines {
             | Event::Resumed { .. }
             | Event::Outcome { ok: true, .. }
             | Event::End { .. }
-            | Event::Turn { reached: Reached::Prepared, cause: TurnCause { step: None, .. } }
+            | Event::Turn { reached: Reached::Prepared, cause: RollbackCause { step: None, .. } }
                 if self.names_node =>
             {
                 Vec::new()
@@ -346,7 +346,7 @@ impl RecordLines {
 
     /// The cause of a rollback, or nothing if it is shown elsewhere. A failed step or health check has its own line above, and a cluster
     /// report shows the cause both for the node and in the result.
-    fn cause_to_print<'a>(&self, cause: &'a TurnCause) -> &'a str {
+    fn cause_to_print<'a>(&self, cause: &'a RollbackCause) -> &'a str {
         let is_step_failure = cause.step.is_some();
         if is_step_failure || self.is_in_cluster { "" } else { &cause.why }
     }

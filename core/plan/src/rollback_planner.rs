@@ -27,7 +27,7 @@ pub struct EarlierState {
 
 /// A cluster to roll back or restore, and what its nodes have available for that.
 #[derive(Clone, Debug)]
-pub struct GoingBack {
+pub struct RollbackPlanner {
     /// The first node is the server through which Belay reaches the cluster. Planning a restore of earlier data updates these facts to
     /// those that its run will use.
     pub facts: Facts,
@@ -54,7 +54,7 @@ pub fn nodes_to_roll_back<'a>(
     now: &Facts,
     without: &[String],
 ) -> Result<Vec<&'a str>, Refusal> {
-    let member = committed.iter().find(|plan| plan.way_back.class.is_of_member());
+    let member = committed.iter().find(|plan| plan.way_back.class.has_shared_datastore());
     let Some(cluster) = &now.cluster else {
         let Some(server) = member else { return Ok(Vec::new()) };
         return Err(match server.preconditions.touched.first() {
@@ -102,7 +102,7 @@ fn runs_steadily(node: &NodeFacts) -> bool {
     node.unit.as_ref().is_some_and(|unit| unit.active_state == "active" && (unit.restarts == 0 || has_lasted))
 }
 
-impl GoingBack {
+impl RollbackPlanner {
     /// The risk of a chart reinstall that Belay cannot prevent if the server keeps its data. `run` is the server's plan in the upgrade.
     #[must_use]
     pub fn chart_risk(&self, run: &NodePlan) -> Option<String> {
