@@ -13,16 +13,8 @@ const SECRET: [&str; 9] = [
     "agent-token-hash",
 ];
 
-/// Flags whose values are flags of a component.
-const COMPONENTS: [&str; 7] = [
-    "etcd-arg",
-    "kube-apiserver-arg",
-    "kube-cloud-controller-manager-arg",
-    "kube-controller-manager-arg",
-    "kube-proxy-arg",
-    "kube-scheduler-arg",
-    "kubelet-arg",
-];
+/// Flags whose values are addresses, which may include a login.
+const ADDRESSES: [&str; 3] = ["datastore-endpoint", "etcd-s3-proxy", "server"];
 
 /// The text that Belay shows instead of a secret.
 pub const MASKED: &str = "(secret)";
@@ -40,7 +32,7 @@ pub fn masked(key: &str, value: &str) -> String {
         // PostgreSQL also takes it as a parameter, and it may have any character.
         return format!("{}password={MASKED}", masked(key, value.get(..at).unwrap_or_default()));
     }
-    if (key == "datastore-endpoint" || key == "etcd-s3-proxy" || key == "server")
+    if ADDRESSES.contains(&key)
         && let Some((login, host)) = value.rsplit_once('@')
     {
         let (scheme, login) = login.split_once("://").map_or(("", login), |(scheme, login)| (scheme, login));
@@ -61,13 +53,18 @@ fn is_secret_name(name: &str) -> bool {
     ["secret", "password", "token", "passphrase"].iter().any(|end| name.ends_with(end))
 }
 
-/// Returns the full name of the flag if [`masked_argv`] must inspect its value.
-fn flag_that_may_hold_secret(name: &str) -> Option<&'static str> {
-    match name {
-        "t" => Some("token"),
-        "datastore-endpoint" => Some("datastore-endpoint"),
-        _ => SECRET.into_iter().chain(COMPONENTS).find(|&flag| flag == name),
+/// The long name of a flag, for the short ones that may hold a secret.
+fn long_name(flag: &str) -> &str {
+    match flag {
+        "t" => "token",
+        "s" => "server",
+        _ => flag,
     }
+}
+
+/// Whether [`masked`] may hide a part of this flag's value.
+fn may_hold_secret(key: &str) -> bool {
+    SECRET.contains(&key) || ADDRESSES.contains(&key) || key.ends_with("-arg")
 }
 
 /// The arguments of a command, with the values of secret flags masked.
@@ -92,12 +89,12 @@ pub fn masked_argv(argv: &[String]) -> Vec<String> {
         after_secret = false;
         let flag = word.trim_start_matches('-');
         let (name, value) = flag.split_once('=').map_or((flag, None), |(name, value)| (name, Some(value)));
-        let key = if is_flag { flag_that_may_hold_secret(name) } else { None };
+        let key = Some(long_name(name)).filter(|key| is_flag && may_hold_secret(key));
         match (key, value) {
             (Some(key), Some(value)) => {
                 let hidden = masked(key, value);
                 after_secret = hidden != value;
-                shown.push(format!("--{name}={hidden}"));
+                shown.push(if after_secret { format!("--{name}={hidden}") } else { word.clone() });
             }
             (Some(key), None) => {
                 pending_flag = Some(key);
@@ -120,6 +117,22 @@ mod tests {
             "postgres://db/k3s?user=k&password=(secret)"
         );
         assert_eq!(masked("etcd-s3-proxy", "http://k:word@proxy:3128"), "http://k:(secret)@proxy:3128");
+    }
+
+    #[test]
+    fn an_argument_vector_hides_every_secret_that_a_config_file_hides() {
+        for (flag, value) in [
+            ("server", "https://user:s3cret@lb:6443"),
+            ("s", "https://user:s3cret@lb:6443"),
+            ("etcd-s3-proxy", "http://user:s3cret@proxy:3128"),
+            ("kube-controller-arg", "x-password=s3cret"),
+            ("kube-cloud-controller-arg", "x-token=s3cret"),
+            ("helm-controller-arg", "x-secret=s3cret"),
+        ] {
+            for line in [format!("k3s server --{flag} {value}"), format!("k3s server --{flag}={value}")] {
+                assert_eq!(masked_argv(&words(&line)).join(" "), line.replace("s3cret", MASKED));
+            }
+        }
     }
 
     fn words(text: &str) -> Vec<String> {
