@@ -42,7 +42,7 @@ fuzz_target!(|text: &str| {
 
 fn holds(run: &NodeRun) {
     assert_eq!(run.is_open(), run.ended.is_none());
-    assert!(!run.fell_back_to_copy() || run.seen_at_turn.is_some());
+    assert!(!run.fell_back_to_copy() || run.revision_at_rollback.is_some());
     assert!(!(run.restore_open() && run.put_back_plan.is_some()));
     assert!(!run.put_back_open() || run.put_back.is_none());
     assert!(!run.swapped_back || !run.expects_new());

@@ -29,20 +29,23 @@ pub fn keeps_quorum(this_member: &EtcdFacts, peers: &[Peer]) -> Result<String, S
             why_unhealthy(this_member, etcd.as_ref(), applied).map(|why| format!("{name} {why}"))
         })
         .collect();
-    let well = peers.len() - problems.len() + usize::from(mutated(Mutant::CountOwnVote));
+    // `mutated` is false except in mutation tests.
+    let healthy_peers = peers.len() - problems.len() + usize::from(mutated(Mutant::CountOwnVote));
     let needed = if voters == 2 { 1 } else { voters / 2 + 1 };
-    if well < needed {
+    if healthy_peers < needed {
         let missing = if problems.is_empty() {
             "no login is configured for the other servers".to_owned()
         } else {
             problems.join("; ")
         };
-        return Err(format!("etcd needs {needed} healthy servers besides this one, and has {well}: {missing}"));
+        return Err(format!(
+            "etcd needs {needed} healthy servers besides this one, and has {healthy_peers}: {missing}"
+        ));
     }
     Ok(match voters {
         2 => "the other server is healthy but has no quorum alone, so the API is unavailable while this server is down"
             .to_owned(),
-        _ => format!("{well} of {voters} etcd members are healthy without this one; quorum needs {needed}"),
+        _ => format!("{healthy_peers} of {voters} etcd members are healthy without this one; quorum needs {needed}"),
     })
 }
 

@@ -57,7 +57,7 @@ pub use backup_choice::{BackupChoice, KnownBackup, Retention, choose_backups};
 pub use backup_origin::{BackupOrigin, BackupReason};
 pub use blocker::{Blocker, BlockerKind};
 pub use bootstrap::{BootstrapFacts, DifferingFile, TokenFit};
-pub use chat::defused;
+pub use chat::without_mentions;
 pub use cluster::{
     Canary, Chart, ChartJob, ChartValues, ClusterFacts, DeprecatedApi, DnsService, DroppedValue, KubeNode, Readiness,
     RestartCandidate, StorageClassFacts, UnhealthyObject, UpgradeTool, Workload,

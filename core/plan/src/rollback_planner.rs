@@ -133,7 +133,7 @@ impl RollbackPlanner {
 
     /// Whether a rollback replaces the server's data. A server that already runs its previous version again keeps all later writes.
     #[must_use]
-    pub fn takes_data_back(&self, committed: &[&NodePlan]) -> bool {
+    pub fn restores_datastore_by_default(&self, committed: &[&NodePlan]) -> bool {
         let now = self.facts.asked_node().and_then(|node| node.binary.as_ref()?.version.as_ref());
         committed.iter().any(|plan| plan.way_back.class.keeps_copy() && now != Some(&plan.from))
     }

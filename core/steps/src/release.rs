@@ -1,5 +1,5 @@
 //! The step `release` cleans up after a rollback: it removes what `fence`, `stage` and `arm-guard` have put on the node. The step
-//! `commit` sends the same request after a successful run.
+//! `commit` sends the same operation after a successful run, but keeps the previous binary and the rollback copy.
 
 use belay_facts::Span;
 use serde::{Deserialize, Serialize};

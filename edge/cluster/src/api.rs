@@ -32,7 +32,7 @@ pub struct Api {
     silence: Option<Duration>,
     /// Caches which Helm records are known to match their HelmCharts. The records are large, and health checks poll every second.
     pub(crate) applied_charts: Arc<Mutex<BTreeSet<String>>>,
-    /// Whether to paginate every list. The API server's cache returns a list in one page, however large, which a remote check avoids.
+    /// Whether to paginate every list. The API server's cache ignores page limits, so a remote check sets this to avoid one huge response.
     pub(crate) pages_all_lists: bool,
 }
 

@@ -46,7 +46,7 @@ pub(crate) fn mutate(
             let (seen, class) = (*seen, *class);
             let event = NodeEvent::Turned { seen, class, why: why.clone() };
             let is_recorded = move |run: &NodeRun| {
-                !run.stood_down && run.class == class && run.seen_at_turn.is_some_and(|turned| turned >= seen)
+                !run.stood_down && run.class == class && run.revision_at_rollback.is_some_and(|turned| turned >= seen)
             };
             record_once(admitted, channel, event, is_recorded)
         }

@@ -1,6 +1,6 @@
 //! Builds the HTTP request that each notification service expects.
 
-use belay_facts::defused;
+use belay_facts::without_mentions;
 use serde_json::json;
 use url::Url;
 
@@ -58,7 +58,8 @@ pub(crate) fn request(kind: Kind, mut url: Url, message: &Message) -> Option<Web
         }
         Kind::Slack => {
             // Slack treats these three characters as markup.
-            let escaped = |text: &str| defused(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+            let escaped =
+                |text: &str| without_mentions(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
             let title = escaped(&message.title());
             let text = format!("{title}\n{}", shortened(message, CHAT_BYTES.saturating_sub(title.len() + 1), escaped));
             (json_header(), json!({ "text": text }).to_string())

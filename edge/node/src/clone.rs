@@ -13,7 +13,7 @@ impl Link {
     ///
     /// # Errors
     /// If another command has a clone there, or the node does not answer.
-    pub async fn into_clone(mut self) -> Result<Self, LinkError> {
+    pub async fn into_link_to_clone(mut self) -> Result<Self, LinkError> {
         self.address_clone();
         // The first request for the clone reserves it, and this one has no other effect.
         self.call(&Request::Held, "prepare for a clone", REMOVAL_TIMEOUT, |_| {}).await?;

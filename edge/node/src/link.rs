@@ -170,8 +170,8 @@ impl Link {
 
     /// Whether the link was opened with a planner's key, which can neither change anything nor read secrets.
     #[must_use]
-    pub fn only_plans(&self) -> bool {
-        matches!(&self.peer, Peer::Remote { ssh, .. } if ssh.only_plans)
+    pub fn has_plan_only_key(&self) -> bool {
+        matches!(&self.peer, Peer::Remote { ssh, .. } if ssh.has_plan_only_key)
     }
 
     /// Checks the SSH connection, and returns whether it is lost. Use it to find out why the API server behind it does

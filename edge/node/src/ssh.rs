@@ -62,7 +62,7 @@ pub(crate) struct Ssh {
     /// The output of `uname -m`.
     machine: String,
     /// The key has a forced command, which starts the helper in planner mode regardless of the command that Belay sends.
-    pub(crate) only_plans: bool,
+    pub(crate) has_plan_only_key: bool,
 }
 
 /// The exit code and output of a command on the node.
@@ -129,11 +129,11 @@ impl Ssh {
             helper_checked: None,
             sudo: false,
             machine: String::new(),
-            only_plans: false,
+            has_plan_only_key: false,
         };
         let output = ssh.run("id -u; uname -m", &[], None, COMMAND_TIMEOUT).await?;
         if output.stdout.trim() == PLANNER_GREETING {
-            return Ok(Self { only_plans: true, ..ssh });
+            return Ok(Self { has_plan_only_key: true, ..ssh });
         }
         if !output.has_run {
             return Err(SshError::NoShell {
@@ -160,7 +160,7 @@ impl Ssh {
             Some(idle) => idle,
             None => Self::connect(to).await?,
         };
-        if !ssh.only_plans && ssh.helper_checked.is_none_or(|at| at.elapsed() >= DIGEST_CHECK_VALIDITY) {
+        if !ssh.has_plan_only_key && ssh.helper_checked.is_none_or(|at| at.elapsed() >= DIGEST_CHECK_VALIDITY) {
             ssh.helper = ssh.install_helper().await?;
             ssh.helper_checked = Some(Instant::now());
         }
@@ -171,7 +171,7 @@ impl Ssh {
         let mut child = self.run_helper("serve", Stdio::piped(), Stdio::piped()).await?;
         self.keep_open = None;
         // Skip what the login printed before the helper started. A forced command prints no marker (see `marker`).
-        if !self.only_plans
+        if !self.has_plan_only_key
             && let Some(output) = child.stdout().as_mut()
         {
             let skipped = tokio::time::timeout(COMMAND_TIMEOUT, skip_to_marker(output)).await;

@@ -24,8 +24,8 @@ pub mod approval;
 #[must_use]
 pub enum Admission {
     Complete,
-    /// The login failed, so the node may have an unfinished run. The planner runs before this is reported, because it detects
-    /// invalid options and has better hints for a node that stays unreachable.
+    /// The login failed, so the node may have an unfinished run. Report this only after planning: the planner's errors,
+    /// such as invalid options or an unreachable node, are more useful.
     NodeNotAsked(LinkError),
 }
 
@@ -80,7 +80,7 @@ pub async fn admit_request(context: &Context, request: &Request, mode: Mode) -> 
         Ok(link) => link,
         Err(why) => return Ok(Admission::NodeNotAsked(why)),
     };
-    if link.only_plans() && mode != Mode::DryRun {
+    if link.has_plan_only_key() && mode != Mode::DryRun {
         return Err(Error::refused(
             ErrorCode::PermissionDenied,
             format!("your SSH key for {} may only check, plan and show the status", link.node()),

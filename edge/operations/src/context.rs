@@ -53,7 +53,7 @@ impl Context {
     }
 
     /// The context of a reconciliation, which always applies to this machine's cluster.
-    pub(crate) fn for_pass(&self) -> Self {
+    pub(crate) fn for_reconciliation(&self) -> Self {
         Self { is_reconciling: true, ..Self::new(self.state.clone(), None, self.screen) }
     }
 

@@ -108,7 +108,7 @@ impl Session {
         // reaches the API through this server's own load balancer.
         let has_only_etcd = before.nodes.iter().any(NodeFacts::has_only_etcd) && !api_servers.is_empty();
         let (cluster, watch, peers) = if plan.goal.is_on_clone() {
-            link = link.into_clone().await?;
+            link = link.into_link_to_clone().await?;
             (ClusterAccess::of_clone(before), None, Vec::new())
         } else if is_agent {
             if api_servers.is_empty() {

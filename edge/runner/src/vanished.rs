@@ -21,7 +21,7 @@ use crate::session::ServerNode;
 
 const SEARCH_TIMEOUT: Span = Span::seconds(60);
 
-/// Caches what it has read from the backup, because a chart may remove an unused CRD in a healthy upgrade.
+/// Caches what it has read from the backup. A healthy upgrade may remove an unused CRD, and every later poll would read the backup again.
 #[derive(Default)]
 pub struct LossSearch {
     deleted: DeletedOwners,
@@ -29,7 +29,7 @@ pub struct LossSearch {
 }
 
 impl LossSearch {
-    /// The backup is read through `link`, or else on one of the `others`: a server without etcd has none.
+    /// The backup is read through `link`. A server without etcd has no backup, so one of the `others` is asked then.
     ///
     /// # Errors
     /// The reason why Belay could not determine whether objects were deleted.

@@ -5,7 +5,7 @@ use belay_facts::Span;
 use belay_plan::{Goal, Reached, StepKind};
 use belay_report_model::{ApiGap, Report};
 
-use crate::{count, dns_text, duration, sites_text};
+use crate::{count, dns_text, duration, routes_text};
 
 /// Such as `API 12.8 s · DNS none · shop.example none`.
 pub(crate) fn downtime(report: &Report) -> String {

@@ -1,6 +1,6 @@
 use std::fmt::Write as _;
 
-use belay_facts::defused;
+use belay_facts::without_mentions;
 use belay_report_model::{NodeReport, Report, StepOutcome};
 
 use crate::advisories_text::{advisories_sentence, in_effect};
@@ -87,5 +87,5 @@ fn nodes(report: &Report) -> String {
 
 /// Makes any text safe inside a Markdown table: on one line, and without cells, HTML, links or mentions of its own.
 pub(crate) fn cell(text: &str) -> String {
-    defused(&text.replace(['\n', '\r'], " ").replace('&', "&amp;").replace('<', "&lt;").replace('|', "\\|"))
+    without_mentions(&text.replace(['\n', '\r'], " ").replace('&', "&amp;").replace('<', "&lt;").replace('|', "\\|"))
 }

@@ -164,7 +164,7 @@ fn no_restore_splits_the_cluster() {
 fn data_go_back_only_on_a_single_server_that_still_has_the_release() {
     let takes = |servers, now| {
         RollbackPlanner { facts: facts(servers, now), ..going_back(servers, &AGENTS) }
-            .takes_data_back(&Vec::from_iter(&upgrade(servers, false).nodes))
+            .restores_datastore_by_default(&Vec::from_iter(&upgrade(servers, false).nodes))
     };
     assert_eq!([takes(1, NEW), takes(1, OLD), takes(3, NEW)], [true, false, false]);
 }

@@ -10,8 +10,8 @@ use belay_vitals::{Changes, Load};
 
 use super::{
     ApiGap, Disturbed, EndReport, GateReport, JournalReport, Lost, NodePosture, Noted, Receipt, ResumeReport,
-    RollbackReport, StepOutcome, StepReport, api, dns, gate, journal, left_open, load, lost, posture, receipt, sites,
-    step, turn,
+    RollbackReport, StepOutcome, StepReport, api, dns, gate, journal, left_open, load, lost, posture, receipt,
+    rollback, routes, step,
 };
 use crate::quantity;
 

@@ -5,7 +5,7 @@
 
 use belay_wire::Fault;
 
-use crate::files::fault::{failed, human};
+use crate::files::fault::{failed, needs_human};
 use crate::node::run::NodeRun;
 
 /// Refuses a new copy that ends before the revision `confirmed`.
@@ -32,7 +32,7 @@ pub(crate) fn refuse_short_copy(run: &NodeRun) -> Result<(), Fault> {
              {restore}"
         ),
     };
-    Err(human(format!("{why}, so Belay does not restore it"), &next))
+    Err(needs_human(format!("{why}, so Belay does not restore it"), &next))
 }
 
 /// Why the rollback copy of this run must be incomplete; `None` if nothing indicates that.

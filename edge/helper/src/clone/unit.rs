@@ -35,7 +35,7 @@ fn text(step: &Step<'_>, files: &CloneFiles, lifetime: Span) -> String {
     let helper = quoted(&places.helper.to_string_lossy());
     let seconds = lifetime.as_seconds().max(1);
     let memory = memory(places).map_or_else(|| "infinity".to_owned(), |memory| (memory.available / 10 * 9).to_string());
-    let header = crate::node::interlock::unit_header(run);
+    let header = crate::node::interlock::unit_header(&step.mutation.run);
     format!(
         "{header} removed with the clone.\n\
          [Unit]\nDescription=Belay: isolated clone of a backup\n\n\
@@ -49,7 +49,6 @@ fn text(step: &Step<'_>, files: &CloneFiles, lifetime: Span) -> String {
          # Lower priority than the live K3s, without being starved. Stops automatically after a time limit.\n\
          MemoryMax={memory}\nOOMScoreAdjust=1000\nNice=5\nCPUWeight=25\nIOWeight=25\nLimitNOFILE=1048576\n\
          TimeoutStartSec={seconds}\nRuntimeMaxSec={seconds}\nTimeoutStopSec={stop}\n",
-        run = step.mutation.run,
         stop = super::STOP_TIMEOUT.as_secs(),
     )
 }

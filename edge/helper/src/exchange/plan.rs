@@ -21,7 +21,7 @@ use crate::exchange::marker::{create_marker, drop_marker};
 use crate::exchange::sides::{Exchanged, exchange_progress};
 use crate::exchange::{carry, lay_down, sides};
 use crate::facts::links::{data_links, set_links};
-use crate::files::fault::{Attempt as _, failed, human};
+use crate::files::fault::{Attempt as _, failed, needs_human};
 use crate::node::record::{ExchangePlan, Side};
 use crate::node::step::Step;
 
@@ -132,7 +132,7 @@ fn exchange_binary(step: &mut Step<'_>, plan: &ExchangePlan) -> Result<(), Fault
             target if target.old == plan.binary => format!("K3s {}", target.old_version),
             _ => format!("the K3s binary with the SHA-256 {}", plan.binary),
         };
-        return Err(human(
+        return Err(needs_human(
             format!("{binary} is neither at {} nor in the backup of this run", slot.display()),
             &format!("copy {binary} to {}, then run: belay resume {}", slot.display(), step.mutation.run),
         ));

@@ -12,7 +12,7 @@ use belay_journal::durable;
 use belay_wire::{Fault, RelocatedDatastoreCopy};
 
 use crate::datastore::home::{names_in, pairs};
-use crate::files::fault::{Attempt as _, human};
+use crate::files::fault::{Attempt as _, needs_human};
 use crate::files::tree::inode;
 use crate::node::record::Side;
 use crate::node::step::Step;
@@ -53,7 +53,7 @@ impl Side {
         } else if live_inode == self.goes && beside_inode == self.comes {
             Ok(false)
         } else {
-            Err(human(
+            Err(needs_human(
                 format!("{} and {} are not the two paths that this run exchanges", self.live, self.beside),
                 "they were moved outside Belay: end the run with `belay abandon`, then restore its backup with `belay \
                  restore`",

@@ -9,7 +9,7 @@ use crate::backups::confirmed::why_copy_is_short;
 use crate::datastore::mark::{is_marked, stamps};
 use crate::exchange::down::{Down, is_last_invocation};
 use crate::facts::unit::Unit;
-use crate::files::fault::human;
+use crate::files::fault::needs_human;
 use crate::files::tree::inode;
 use crate::node::step::Step;
 
@@ -77,7 +77,7 @@ pub(crate) fn ran_since_copy(step: &Step<'_>, kept: &RollbackCopyProof) -> Resul
 
 /// The refusal after the last server has started a new minor version of etcd. K3s stays as it is.
 pub(crate) fn too_late(target: &NodeTarget) -> Fault {
-    human(
+    needs_human(
         format!("{} has started, and the previous etcd version can no longer start", target.new_version),
         "find the cause in the K3s log and fix it; the other servers keep running",
     )

@@ -24,7 +24,7 @@ pub(crate) fn with_hint(fault: Fault, hint: impl Into<String>) -> Fault {
     Fault { hint: Some(hint.into()), ..fault }
 }
 
-pub(crate) fn human(message: impl Into<String>, hint: &str) -> Fault {
+pub(crate) fn needs_human(message: impl Into<String>, hint: &str) -> Fault {
     Fault { hint: Some(hint.into()), ..fault(FaultKind::Human, message) }
 }
 

@@ -147,7 +147,7 @@ impl NodePaths {
 
     /// The helper that was installed by a package or copied over SSH. The units of earlier versions start it.
     #[must_use]
-    pub fn delivered_helper(&self) -> PathBuf {
+    pub fn legacy_helper(&self) -> PathBuf {
         self.root.join(belay_wire::HELPER_PATH.trim_start_matches('/'))
     }
 

@@ -1,4 +1,5 @@
-//! Protects the replacement of data and binary: the start interlock keeps K3s down, and the boot unit completes it after a reboot.
+//! Protects the replacement of data and binary: the start interlock keeps K3s down, and the boot unit finishes an interrupted
+//! replacement after a reboot.
 //!
 //! The interlock is a drop-in for the K3s unit. It asserts that the *marker file* in the data directory does not exist.
 
@@ -15,16 +16,16 @@ use crate::node::step::Step;
 
 /// Installs this binary as the one that Belay's units start.
 pub(crate) fn install_helper(places: &NodePaths) -> Result<(), Fault> {
-    // A run that an earlier version began keeps its units.
+    // A run that an older Belay began keeps its units.
     let has_legacy_units =
-        [places.boot_unit(), places.lease_unit()].iter().any(|unit| starts_delivered_helper(places, unit));
-    let legacy_result = if has_legacy_units { copy_helper(places, &places.delivered_helper()) } else { Ok(()) };
+        [places.boot_unit(), places.lease_unit()].iter().any(|unit| starts_legacy_helper(places, unit));
+    let legacy_result = if has_legacy_units { copy_helper(places, &places.legacy_helper()) } else { Ok(()) };
     copy_helper(places, &places.helper).and(legacy_result)
 }
 
-/// Whether an earlier version has written this unit.
-pub(crate) fn starts_delivered_helper(places: &NodePaths, unit: &Path) -> bool {
-    fs::read_to_string(unit).is_ok_and(|text| text.contains(&*places.delivered_helper().to_string_lossy()))
+/// Whether an older Belay has written this unit.
+pub(crate) fn starts_legacy_helper(places: &NodePaths, unit: &Path) -> bool {
+    fs::read_to_string(unit).is_ok_and(|text| text.contains(&*places.legacy_helper().to_string_lossy()))
 }
 
 fn copy_helper(places: &NodePaths, to: &Path) -> Result<(), Fault> {
@@ -51,7 +52,7 @@ pub(crate) fn install_interlock(step: &Step<'_>) -> Result<(), Fault> {
     let boot_unit = places.boot_unit();
     let mut changed = false;
     for (path, text) in [(&interlock, interlock_text(step)), (&boot_unit, boot_unit_text(step))] {
-        if is_text(path, &text) {
+        if unit_file_matches(path, &text) {
             continue;
         }
         let what = || format!("{} could not be written", path.display());
@@ -78,7 +79,7 @@ pub(crate) fn install_interlock(step: &Step<'_>) -> Result<(), Fault> {
 }
 
 /// Ignores descriptions: earlier versions worded them differently, and a working unit must not be rewritten on a full disk.
-pub(crate) fn is_text(path: &Path, text: &str) -> bool {
+pub(crate) fn unit_file_matches(path: &Path, text: &str) -> bool {
     let matters = |line: &&str| !line.starts_with("Description=");
     let is_same =
         |content: String| content.split_inclusive('\n').filter(matters).eq(text.split_inclusive('\n').filter(matters));
@@ -120,7 +121,7 @@ pub(crate) fn mounts_of_data(step: &Step<'_>) -> String {
     paths.map(|path| quoted(&path.to_string_lossy())).collect::<Vec<_>>().join(" ")
 }
 
-/// The start of each unit file of a run. Belay finds the files of a run by it, also those of earlier versions, so it must not change.
+/// Do not change this text: Belay recognises the unit files of a run by this prefix, including those that an older Belay wrote.
 pub(crate) fn unit_header(run: &str) -> String {
     format!("# Written by Belay for run {run};")
 }
@@ -139,11 +140,11 @@ mod tests {
     fn a_unit_of_an_earlier_version_is_the_same_if_only_its_description_differs() {
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(&file, "[Unit]\nDescription=Belay: finish an open way back\nBefore=k3s.service\n").unwrap();
-        assert!(is_text(
+        assert!(unit_file_matches(
             file.path(),
             "[Unit]\nDescription=Belay: finish an interrupted rollback\nBefore=k3s.service\n"
         ));
-        assert!(!is_text(
+        assert!(!unit_file_matches(
             file.path(),
             "[Unit]\nDescription=Belay: finish an open way back\nBefore=k3s-agent.service\n"
         ));

@@ -98,7 +98,7 @@ pub struct NodeRun {
     /// The health checks have passed.
     pub vouched: bool,
     /// Set by the decision to roll back (`turn`): the highest revision that the coordinator had seen.
-    pub seen_at_turn: Option<u64>,
+    pub revision_at_rollback: Option<u64>,
     /// The rollback mode, from the last `turn`.
     pub class: RollbackMode,
     /// The run has stopped and needs manual intervention, so the boot unit starts nothing on its own.
@@ -185,7 +185,7 @@ impl NodeRun {
             NodeEvent::Failed { .. } => {}
             NodeEvent::Vouched => self.vouched = true,
             NodeEvent::Turned { seen, class, .. } => {
-                self.seen_at_turn = Some(self.seen_at_turn.unwrap_or(0).max(*seen));
+                self.revision_at_rollback = Some(self.revision_at_rollback.unwrap_or(0).max(*seen));
                 self.class = *class;
                 self.stood_down = false;
             }
@@ -311,7 +311,7 @@ impl NodeRun {
                 self.swap_intended = false;
                 self.swapped = None;
                 self.links_before.clear();
-                if !self.leaves_data() {
+                if !self.keeps_live_data() {
                     self.kept = None;
                 }
             }
@@ -330,26 +330,26 @@ impl NodeRun {
     /// Whether the planned rollback first restores only the binary and leaves the data unchanged. Any rollback copy is kept until the run
     /// ends on this node.
     #[must_use]
-    pub fn leaves_data(&self) -> bool {
+    pub fn keeps_live_data(&self) -> bool {
         self.target.as_ref().is_some_and(|target| target.way_back.undos().first() == Some(&Undo::Binary))
     }
 
     /// Whether a `binary-only` rollback failed, so that the run restores the rollback copy instead.
     #[must_use]
     pub fn fell_back_to_copy(&self) -> bool {
-        self.leaves_data() && self.is_rolling_back() && self.class == RollbackMode::Keep && self.kept.is_some()
+        self.keeps_live_data() && self.is_rolling_back() && self.class == RollbackMode::Keep && self.kept.is_some()
     }
 
     /// Whether only the old version has written to the live data. A `binary-only` rollback then does not need the rollback copy, and
     /// restoring it would only discard what the old version has written since.
     #[must_use]
     pub fn stayed_old(&self) -> bool {
-        self.leaves_data() && self.swapped_back && !self.exposed
+        self.keeps_live_data() && self.swapped_back && !self.exposed
     }
 
     /// Whether a rollback was decided. This stays true after it has finished.
     pub(crate) const fn is_rolling_back(&self) -> bool {
-        self.seen_at_turn.is_some()
+        self.revision_at_rollback.is_some()
     }
 
     /// Whether K3s would start with the new version now.

@@ -12,7 +12,7 @@ use belay_wire::{Fault, GUARD_TIMER, LEASE_UNIT};
 use crate::facts::unit::{Unit, command, daemon_reload};
 use crate::files::fault::{Attempt as _, failed};
 use crate::files::node_paths::NodePaths;
-use crate::node::interlock::{is_text, mounts_of_data, quoted, starts_delivered_helper, unit_header};
+use crate::node::interlock::{mounts_of_data, quoted, starts_legacy_helper, unit_file_matches, unit_header};
 use crate::node::lease::Lease;
 use crate::node::step::Step;
 use crate::node::units::has_no_units;
@@ -21,8 +21,8 @@ use crate::node::units::has_no_units;
 fn units(step: &Step<'_>) -> [(PathBuf, String); 2] {
     let run = &step.mutation.run;
     // Never rewrite the units of a working watchdog: the disk may be full when the run rolls back.
-    let is_earlier = starts_delivered_helper(step.places, &step.places.lease_unit());
-    let helper = if is_earlier { step.places.delivered_helper() } else { step.places.helper.clone() };
+    let is_earlier = starts_legacy_helper(step.places, &step.places.lease_unit());
+    let helper = if is_earlier { step.places.legacy_helper() } else { step.places.helper.clone() };
     let helper = helper.to_string_lossy();
     let paths = format!("{} {}", quoted(&step.places.state.to_string_lossy()), mounts_of_data(step));
     let header = unit_header(run);
@@ -44,7 +44,7 @@ fn units(step: &Step<'_>) -> [(PathBuf, String); 2] {
 /// Whether the timer runs now and will run after a boot.
 pub(crate) fn is_armed(step: &Step<'_>) -> Result<bool, Fault> {
     let linked = fs::read_link(step.places.timer_wanted()).ok().as_deref() == Some(step.places.guard_timer().as_path());
-    let written = units(step).iter().all(|(path, text)| is_text(path, text));
+    let written = units(step).iter().all(|(path, text)| unit_file_matches(path, text));
     Ok(linked && written && Unit::show(step.places, GUARD_TIMER)?.active_state == "active")
 }
 
@@ -52,7 +52,7 @@ pub(crate) fn is_armed(step: &Step<'_>) -> Result<bool, Fault> {
 pub(crate) fn arm(step: &Step<'_>) -> Result<(), Fault> {
     let places = step.places;
     for (path, text) in units(step) {
-        if !is_text(&path, &text) {
+        if !unit_file_matches(&path, &text) {
             durable::replace(&path, text.as_bytes(), 0o644)
                 .attempt(|| format!("{} could not be written", path.display()))?;
         }

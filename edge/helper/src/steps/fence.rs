@@ -20,7 +20,7 @@ use crate::files::fault::{Attempt as _, refused};
 use crate::node::effect::{Effect, Found};
 use crate::node::holder::Holder;
 use crate::node::interlock::{
-    boot_unit_text, has_same_content, install_helper, install_interlock, interlock_text, is_text,
+    boot_unit_text, has_same_content, install_helper, install_interlock, interlock_text, unit_file_matches,
 };
 use crate::node::record::Before;
 use crate::node::run::NodeRun;
@@ -36,8 +36,8 @@ impl Effect for Fence {
         let holds_node = Holder::read(step.places)?
             .is_some_and(|holder| holder.run == step.mutation.run && holder.generation == step.mutation.generation);
         let interlock = step.places.interlock(&step.target().unit);
-        let has_units = is_text(&interlock, &interlock_text(step))
-            && is_text(&step.places.boot_unit(), &boot_unit_text(step))
+        let has_units = unit_file_matches(&interlock, &interlock_text(step))
+            && unit_file_matches(&step.places.boot_unit(), &boot_unit_text(step))
             && step.places.boot_unit_wanted().is_symlink();
         let is_installed = (has_units || needs_no_units(step))
             && has_same_content(&step.places.own_exe, &step.places.helper)

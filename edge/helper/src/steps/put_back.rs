@@ -17,7 +17,7 @@ use crate::exchange::down::Down;
 use crate::exchange::marker::drop_marker;
 use crate::exchange::plan::{exchange_as_planned, exchange_proof, is_begun, is_live, is_or_was_live};
 use crate::facts::links::data_links;
-use crate::files::fault::{Attempt as _, failed, human, stale};
+use crate::files::fault::{Attempt as _, failed, needs_human, stale};
 use crate::files::tree::inode;
 use crate::node::effect::{Effect, Found};
 use crate::node::record::{Before, ExchangePlan};
@@ -95,7 +95,10 @@ impl Effect for PutBack {
                 "continue with `belay resume {0}`, then restore the backup with `belay restore {0}`",
                 step.run().id
             );
-            return Err(human(format!("an interrupted restore of the rollback copy was completed, but {why}"), &next));
+            return Err(needs_human(
+                format!("an interrupted restore of the rollback copy was completed, but {why}"),
+                &next,
+            ));
         }
         Ok(put_back_proof(step, &plan))
     }

@@ -17,7 +17,7 @@ use crate::exchange::rows::{drop_loaded_rows, scratch_of_rows};
 use crate::exchange::unfinished_copy::UnfinishedCopy;
 use crate::exchange::whole::is_marked_by;
 use crate::facts::unit::Unit;
-use crate::files::fault::{Attempt as _, human, refused};
+use crate::files::fault::{Attempt as _, needs_human, refused};
 use crate::files::tree::{inode, partial_path, remove_tree};
 use crate::node::dependents::{catch_up_dependents, queue_k3s_start, stopped_dependents};
 use crate::node::effect::{Effect, Found};
@@ -54,7 +54,7 @@ impl Effect for Cleanup {
         }
         let keep_rollback_files = self.keep_way_back;
         if !keep_rollback_files && step.run().expects_new() {
-            return Err(human(
+            return Err(needs_human(
                 "the new version is installed and was not rolled back: another Belay process has continued this run",
                 "run `belay resume` or `belay rollback` on the machine that has the state of that process",
             ));
@@ -72,7 +72,7 @@ impl Effect for Cleanup {
             && step.run().stopped.is_some()
             && Unit::show(step.places, &step.target().unit)?.is_down()
         {
-            return Err(human(
+            return Err(needs_human(
                 format!("{} was stopped by this run and has not been started again", step.target().unit),
                 "start it, then run: belay resume",
             ));

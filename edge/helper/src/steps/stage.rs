@@ -121,7 +121,7 @@ fn stage_artifact(
             .with_code(ErrorCode::VerificationFailed));
     }
     crash_point(format_args!("wrote the slot"));
-    labels::label_slot(step, &slot);
+    labels::label_staged_binary(step, &slot);
     make_executable(step, &slot)?;
     crash_point(format_args!("made the slot executable"));
     let scratch = scratch(step);

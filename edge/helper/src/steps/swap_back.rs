@@ -14,7 +14,7 @@ use crate::exchange::marker::{create_marker, drop_marker};
 use crate::exchange::packaged::Leaving;
 use crate::exchange::stopped_copy::{may_have_run_since_copy, new_version_ran, too_late};
 use crate::facts::links::{data_links, set_links};
-use crate::files::fault::{failed, human, refused, stale};
+use crate::files::fault::{failed, needs_human, refused, stale};
 use crate::files::tree::{inode, partial_path, remove_tree};
 use crate::node::effect::{Effect, Found};
 use crate::node::record::Before;
@@ -30,7 +30,7 @@ impl Effect for SwapBack {
         let run = step.run();
         let links_are_back = run.links_before.is_empty() || run.links_before == data_links(&step.program_dir());
         // After a `put-back`, the path of the copy holds the data of the abandoned version, which must be kept.
-        let removes_copy = run.put_back_plan.is_none() && !run.leaves_data();
+        let removes_copy = run.put_back_plan.is_none() && !run.keeps_live_data();
         let has_copy =
             removes_copy && (step.rollback_copy_path().exists() || partial_path(&step.rollback_copy_path()).exists());
         if has_copy || !links_are_back || has_stray_marker(step) {
@@ -54,16 +54,16 @@ impl Effect for SwapBack {
         if target.way_back == RollbackMode::LastMember && new_ran {
             return Err(too_late(target));
         }
-        if !step.run().leaves_data() && new_ran {
+        if !step.run().keeps_live_data() && new_ran {
             return Err(stale("the new version has run: an exact rollback requires restoring the datastore"));
         }
         let digest = step.binary_digest()?;
         let mut untouched = None;
         if digest == target.new {
             let unit = Down::require(step).map_err(|fault| stale(fault.message))?;
-            untouched = Some(step.run().leaves_data() && !may_have_run_since_copy(step, &unit)?);
+            untouched = Some(step.run().keeps_live_data() && !may_have_run_since_copy(step, &unit)?);
             if step.slot_digest()? != Some(target.old) {
-                return Err(human(
+                return Err(needs_human(
                     format!("the previous binary is not at {}", step.slot().display()),
                     "restore the previous binary manually, from the backup if there is one, then run: belay resume",
                 ));
@@ -73,7 +73,7 @@ impl Effect for SwapBack {
                 refuse_damaged_data(step)?;
             }
         } else if digest != target.old {
-            return Err(human(
+            return Err(needs_human(
                 format!("{} has the digest {digest}, which matches neither version", target.binary),
                 "the binary was replaced outside Belay; restore the previous one, then run: belay resume",
             ));
@@ -95,7 +95,7 @@ impl Effect for SwapBack {
             set_links(&step.program_dir(), &links)?;
         }
         // In mode `binary-only`, keep the copy until the old version has passed the health checks: it may still have to be restored.
-        if !step.run().leaves_data() {
+        if !step.run().keeps_live_data() {
             let copy_path = step.rollback_copy_path();
             for path in [partial_path(&copy_path), copy_path] {
                 drop_copy(step, &path)?;
@@ -128,7 +128,7 @@ fn swap_back_proof(step: &Step<'_>, digest: Digest) -> SwapProof {
 fn exchange_under_marker(step: &mut Step<'_>) -> Result<(), Fault> {
     create_marker(step, &step.binary(), &step.slot())?;
     let unit = Down::require(step).map_err(|fault| stale(fault.message))?;
-    let new_version_has_run = if step.run().leaves_data() {
+    let new_version_has_run = if step.run().keeps_live_data() {
         !step.run().exposed && may_have_run_since_copy(step, &unit)?
     } else {
         new_version_ran(step)?
@@ -136,7 +136,7 @@ fn exchange_under_marker(step: &mut Step<'_>) -> Result<(), Fault> {
     if new_version_has_run {
         return Err(stale("the new version ran during the rollback"));
     }
-    if step.run().leaves_data() && step.run().exposed {
+    if step.run().keeps_live_data() && step.run().exposed {
         Leaving::new_version(step).set_manifests_aside(step, true);
     }
     exchange_with_slot(step)

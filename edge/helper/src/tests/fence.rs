@@ -269,7 +269,7 @@ fn a_superseded_coordinator_changes_nothing() {
 }
 
 /// Regression, found by the simulation: on a full disk the fence failed before it was written. The run turned back, the
-/// node refused the release because the run had not taken it, and the run needed a human for ever.
+/// node refused the release because the run had not taken it, and the run needed a needs_human for ever.
 #[test]
 fn a_node_that_was_never_taken_can_be_released() {
     let node = Node::new();

@@ -67,7 +67,7 @@ fn a_guard_brings_every_point_of_an_upgrade_to_the_old_version() {
             let guard_report = run.guard.unwrap();
             assert_eq!((guard_report.attempt, guard_report.lease), (1, LEASE));
             assert!(guard_report.silent > LEASE && guard_report.did.unwrap().contains(OLD), "after {done}");
-            assert!(run.seen_at_turn.is_some() && run.ended.is_none(), "`resume` asks the gates");
+            assert!(run.revision_at_rollback.is_some() && run.ended.is_none(), "`resume` asks the gates");
         }
     }
 }

@@ -155,7 +155,7 @@ fn a_resumed_coordinator_installs_its_own_helper() {
 fn the_units_of_a_released_version_get_the_new_helper_too() {
     let node = Node::new();
     node.forward(2);
-    let earlier = node.places.delivered_helper();
+    let earlier = node.places.legacy_helper();
     assert!(!earlier.exists());
     fs::write(node.places.boot_unit(), format!("[Service]\nExecStart={} recover\n", earlier.display())).unwrap();
     let mut renewal = crate::node::lease::Renewal::default();

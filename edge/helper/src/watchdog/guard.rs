@@ -159,7 +159,7 @@ fn roll_back_and_start(rollback: &mut NodeRollback<'_>, silent: Span, lease: Spa
     let may_be_about_data =
         !target.verifies_data || rollback_result.is_ok() && target.old_version <= target.new_version;
     let (summary, state) = match rollback_result.and_then(|summary| Ok((summary, start_and_wait(rollback, lease)?))) {
-        Err(fault) if fault.kind != FaultKind::Human && rollback.run.leaves_data() && may_be_about_data => {
+        Err(fault) if fault.kind != FaultKind::Human && rollback.run.keeps_live_data() && may_be_about_data => {
             fall_back_to_copy(rollback, lease, fault)?
         }
         result => result?,

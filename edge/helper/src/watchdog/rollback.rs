@@ -162,7 +162,7 @@ impl<'a> NodeRollback<'a> {
     /// Finishes a restore that was decided and begun, so that `server/` and the binary belong together when K3s starts.
     pub(crate) fn finish_restore(&self) -> Result<(), Fault> {
         self.stop()?;
-        let seen = self.run.seen_at_turn.unwrap_or(0);
+        let seen = self.run.revision_at_rollback.unwrap_or(0);
         self.carry_out(Restore { seen }, self.stop_deadline())?;
         Ok(())
     }
@@ -191,7 +191,7 @@ impl<'a> NodeRollback<'a> {
 
     fn exchange(&self) -> Result<&'static str, Fault> {
         let run = &self.run;
-        let seen = run.seen_at_turn.unwrap_or(0);
+        let seen = run.revision_at_rollback.unwrap_or(0);
         let stop_deadline = self.stop_deadline();
         if self.target.way_back == RollbackMode::LastMember
             && self.with_step(Op::SwapBack(SwapBack), stop_deadline, |step| new_version_ran(step))?
@@ -206,7 +206,7 @@ impl<'a> NodeRollback<'a> {
         // Decides whether to restore the rollback copy or only the old binary. In mode `binary-only`, the old version keeps the live data,
         // unless it has already failed on that data.
         let needs_copy = || {
-            if run.leaves_data() {
+            if run.keeps_live_data() {
                 Ok(run.fell_back_to_copy())
             } else if run.restore_plan.is_some() {
                 // A restore exchanges the data as well, no matter which version has run since.

@@ -24,7 +24,7 @@ impl Ssh {
     /// Returns a relay only if a trial port forward fails. The trial is needed because the OpenSSH client accepts any forward, and the
     /// server refuses it only when a client connects.
     pub(super) async fn relay_if_forbidden(&self) -> Option<RelayedPorts> {
-        if self.only_plans {
+        if self.has_plan_only_key {
             return None;
         }
         let ((input, stdin), (mut output, stdout)) = (UnixStream::pair().ok()?, UnixStream::pair().ok()?);

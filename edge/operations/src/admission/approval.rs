@@ -70,7 +70,7 @@ pub async fn ensure_approved(context: &Context, prepared: &Prepared, keep: bool)
         let verification = async move {
             let _permit = login_permits.acquire().await;
             let mut link = open_link(to.as_ref()).await?;
-            if link.only_plans() && !keep {
+            if link.has_plan_only_key() && !keep {
                 log::info!(
                     "{name} accepts only approved binaries. Your SSH key is not permitted to check the approval."
                 );

@@ -104,7 +104,7 @@ fn find_program(program: &str, folder: &Path) -> Option<PathBuf> {
 pub async fn ensure_checks_pass(context: &Context, checks: &[ApplicationCheck]) -> Result<(), Error> {
     let needs_api = |check: &ApplicationCheck| matches!(check.ask, Question::Job(_) | Question::Object { .. });
     let mut checks = checks.to_vec();
-    if checks.iter().any(needs_api) && open_link(context.node()).await?.only_plans() {
+    if checks.iter().any(needs_api) && open_link(context.node()).await?.has_plan_only_key() {
         log::info!(
             "Your SSH key has no API access, so application checks of objects and jobs are skipped until the run."
         );

@@ -66,7 +66,9 @@ mod tests {
                 .append(&belay_engine::Record { at: Clock::of_this_machine().wall() - age, ..record.clone() })
                 .unwrap();
         }
-        read_storage(&if is_reconciling { context.for_pass() } else { context }, None, &mut now).await.unwrap();
+        read_storage(&if is_reconciling { context.for_reconciliation() } else { context }, None, &mut now)
+            .await
+            .unwrap();
         now.healthy_storage.into_values().collect()
     }
 

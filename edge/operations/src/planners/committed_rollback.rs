@@ -51,9 +51,12 @@ pub async fn prepare_committed(
         ))
         .with_hint(format!("to restore the datastore from its backup: belay restore {}", plan.id)));
     }
-    // That server, if rolling it back would replace its data.
-    let server_to_restore =
-        if server_with_copy.is_some() && planner.takes_data_back(&run.nodes) { server_with_copy } else { None };
+    // The server with the rollback copy, if its rollback restores the datastore by default.
+    let server_to_restore = if server_with_copy.is_some() && planner.restores_datastore_by_default(&run.nodes) {
+        server_with_copy
+    } else {
+        None
+    };
     let obstacle = server_to_restore.and_then(|server| planner.ensure_data_can_stay(server, run.facts.as_ref()).err());
     let chart_risk = run.nodes.iter().find(|node| node.has_api()).and_then(|server| planner.chart_risk(server));
     let can_keep_data = server_to_restore.is_some() && obstacle.is_none() && chart_risk.is_none();
@@ -81,7 +84,7 @@ pub async fn prepare_committed(
                     "to keep the data instead (recommended): belay rollback {} --rollback-mode binary-only",
                     plan.id
                 );
-                // Append this hint, because scripts read the command that confirms the loss from the first one.
+                // Add this hint last: scripts expect the command that confirms the loss in the first hint.
                 error.hints.push(keep);
             }
             error

@@ -18,17 +18,15 @@ pub async fn add_objects(
     gathered: &mut Gathered,
 ) {
     let facts = &mut gathered.facts;
-    let Some(node) = facts.asked_node().filter(|node| requested != Objects::Quick || node.helper.uid == 0) else {
-        return;
-    };
-    // Without an API, as without root, other rules block the upgrade and explain why.
-    if requested == Objects::Quick && facts.cluster.is_none() {
+    let Some(node) = facts.asked_node() else { return };
+    // If Belay is not root or the API is down, another rule blocks the upgrade and explains why.
+    if requested == Objects::Quick && (node.helper.uid != 0 || facts.cluster.is_none()) {
         return;
     }
     let source = match (requested, node.datastore.as_ref().map(DatastoreFacts::exact_kind)) {
-        (Objects::Quick, _) if link.only_plans() => Objects::Quick,
+        (Objects::Quick, _) if link.has_plan_only_key() => Objects::Quick,
         (Objects::Quick, Some(DatastoreKind::Sqlite)) => Objects::Now,
-        // The published role may not list Secrets.
+        // Belay's read-only ClusterRole cannot list Secrets, so read them from the last snapshot.
         (Objects::Quick, Some(_)) if kubeconfig.is_some() && has_data(node) => Objects::Latest,
         (other, _) => other,
     };
@@ -38,8 +36,8 @@ pub async fn add_objects(
     let has_helm = facts.objects.as_ref().is_some_and(|objects| objects.helm().releases.is_some());
     let needs_helm_from_api = match kubeconfig {
         Some(_) => !has_helm,
-        // For a planner, the server has already added Helm's releases to the facts.
-        None => !(link.only_plans() || has_helm && source == Objects::Now),
+        // With a plan-only SSH key, the server has already added Helm's releases to the facts.
+        None => !(link.has_plan_only_key() || has_helm && source == Objects::Now),
     };
     if needs_helm_from_api && facts.cluster.is_some() {
         gather_helm_releases(link, kubeconfig, facts).await;
@@ -50,7 +48,7 @@ pub async fn add_objects(
 }
 
 /// Adds the objects that [`Objects::Quick`] omitted, and returns whether there were any. This may copy the datastore, so call it
-/// after all checks that can refuse: a blocked policy plans again at every reconciliation. `ssh` says how to reach the nodes.
+/// after all checks that can refuse: otherwise a blocked policy would copy it at every reconciliation. `ssh` says how to reach the nodes.
 pub async fn add_remaining_objects(
     ssh: &BTreeMap<String, Destination>,
     needs_fresh_copy: bool,
@@ -60,7 +58,7 @@ pub async fn add_remaining_objects(
         return Ok(false);
     };
     let mut link = open_link(ssh.get(&server.name)).await?;
-    if link.only_plans() {
+    if link.has_plan_only_key() {
         return Ok(false);
     }
     gather_inventory(&mut link, needs_fresh_copy, facts).await;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use belay_checks::{AcceptedRisks, DROPS_ACCESS_LIMIT, Finding, Verdict, VersionChange, check};
-use belay_facts::{ErrorCode, Facts, Rehearsal, RehearsalOutcome};
+use belay_facts::{Facts, Rehearsal, RehearsalOutcome};
 use belay_node::NODE_STATE;
 use belay_runner::{RunError, Runner};
 

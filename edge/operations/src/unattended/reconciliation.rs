@@ -55,7 +55,7 @@ pub async fn make_pass(context: &Context, mode: Mode) -> Result<(PolicyStatus, E
         return Ok(report_stuck_pass(&context.state).await.map_or(running, |stuck| (stuck, Exit::NeedsHuman)));
     };
     let mut pass = Pass {
-        context: &context.for_pass(),
+        context: &context.for_reconciliation(),
         mode,
         memory: auto.memory(),
         generation: None,
@@ -92,7 +92,7 @@ pub async fn make_pass(context: &Context, mode: Mode) -> Result<(PolicyStatus, E
 
 /// What a reconciliation would do now. With `with_plan`, also creates and shows the plan of an upgrade that is due.
 pub async fn preview_reconciliation(context: &Context, with_plan: bool) -> (PolicyStatus, Exit) {
-    let context = &context.for_pass();
+    let context = &context.for_reconciliation();
     let mut memory = context.state.auto().memory();
     let observation = Box::pin(observe(context, &mut memory)).await;
     let situation = observation.situation.clone();

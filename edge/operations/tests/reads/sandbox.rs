@@ -43,7 +43,8 @@ pub fn in_sandbox(test: impl FnOnce()) {
     if let Some(obstacle) = &*OBSTACLE {
         assert!(std::env::var_os(REQUIRED).is_none(), "could not create the sandbox: {obstacle}");
         // `eprintln!` would be hidden, because the test passes.
-        writeln!(std::io::stderr(), "skipped {name}: it needs user namespaces and iproute2 ({obstacle})").unwrap();
+        let line = format!("skipped {name}: it needs user namespaces and iproute2 ({obstacle})\n");
+        std::io::stderr().write_all(line.as_bytes()).unwrap();
         return;
     }
     let output = unshare()

@@ -53,7 +53,7 @@ pub async fn gather(link: &mut Link, clock: &Clock, kubeconfig: Option<&Kubeconf
     let mut notes = std::mem::take(&mut inspected.notes);
     let mut unread = std::mem::take(&mut inspected.unread);
     let mut is_waiting_useless = false;
-    if link.only_plans() && kubeconfig.is_none() {
+    if link.has_plan_only_key() && kubeconfig.is_none() {
         let facts = with_facts_of_node(
             link,
             Facts { nodes: vec![inspected.node], unread, ..Facts::empty(taken_at) },

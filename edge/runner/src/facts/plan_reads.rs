@@ -97,7 +97,7 @@ pub async fn nodes_with_labels(server: Option<&Destination>, selector: &str) -> 
 
 async fn api_unless_planner(server: Option<&Destination>) -> Result<Option<(Link, Api)>, RunError> {
     let mut link = Link::open("the server", server).await?;
-    if link.only_plans() {
+    if link.has_plan_only_key() {
         return Ok(None);
     }
     let api = api_behind(&mut link).await?;

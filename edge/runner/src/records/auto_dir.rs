@@ -36,7 +36,7 @@ impl AutoDir {
         Ok(read(&self.0.join(SWITCH))?.unwrap_or_default())
     }
 
-    /// Whether scheduled runs are enabled. If the switch file is damaged they are, so that one of them sends a notification.
+    /// Whether scheduled runs are enabled. A damaged switch file counts as enabled, so that the next run reports the damage.
     #[must_use]
     pub fn are_scheduled_runs_enabled(&self) -> bool {
         self.switch().map_or(true, |switch| switch.enabled)

@@ -28,7 +28,7 @@ pub async fn hosts_served_by_cluster(node: Option<&Destination>, hosts: &[String
 pub async fn add_unwatched(node: Option<&Destination>, cluster: &mut ClusterFacts) {
     let read = async {
         let mut link = belay_node::Link::open("the server", node).await?;
-        if link.only_plans() {
+        if link.has_plan_only_key() {
             return Ok(None);
         }
         Ok::<_, crate::records::error::RunError>(Some(api_behind(&mut link).await?.published().await?))

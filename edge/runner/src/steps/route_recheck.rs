@@ -1,4 +1,5 @@
-//! Checks the Ingress routes again after Belay has started or replaced pods, so that the release is not blamed for that.
+//! Checks the Ingress routes again after Belay has started or replaced pods, so that a route which those pods broke is not blamed on the
+//! new release.
 
 use belay_engine::{Fault, FaultKind, WatchedSite};
 use belay_facts::Span;

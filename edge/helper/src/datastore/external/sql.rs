@@ -139,7 +139,7 @@ impl Sql {
         self.number(&format!("SELECT COALESCE(MAX(id), 0) FROM {};\n", self.dialect.table(table)), QUERY_TIMEOUT)
     }
 
-    /// Fills in `told` with as much as the database reports.
+    /// Fills in `report` with as much as the database reports.
     pub(super) fn inspect(&self, report: &mut DatabaseReport) -> Result<(), Fault> {
         let lines = self.ask("be reached", &self.dialect.privileges_query(), QUERY_TIMEOUT)?;
         report.version = lines.first().cloned();

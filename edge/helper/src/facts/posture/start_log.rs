@@ -16,9 +16,9 @@ use crate::files::node_paths::NodePaths;
 const MAX_LINES: usize = 20_000;
 const READ_TIME: Duration = Duration::from_secs(10);
 /// The kubelet and kube-proxy.
-const OF_AGENT: usize = 2;
+const AGENT_COMPONENT_COUNT: usize = 2;
 
-/// The flags of each component whose line is still there. `own_log` is the file that the running K3s logs to, if it has one.
+/// The flags of each component whose startup line is still in the log. `own_log` is the file that the running K3s logs to, if it has one.
 pub(super) fn flags(
     places: &NodePaths,
     invocation: &str,
@@ -36,7 +36,7 @@ pub(super) fn flags(
             add(&mut found, &line);
         }
     } else if !invocation.is_empty() {
-        let (wanted, mut lines) = (if is_agent { OF_AGENT } else { COMPONENTS.len() }, 0);
+        let (wanted, mut lines) = (if is_agent { AGENT_COMPONENT_COUNT } else { COMPONENTS.len() }, 0);
         let mut journal = Command::new(&places.journalctl);
         journal.args(["--no-pager", "-q", "-o", "cat", &format!("_SYSTEMD_INVOCATION_ID={invocation}")]);
         let _ = each_line_while(&mut journal, READ_TIME, |line| {

@@ -1,5 +1,5 @@
-//! Decides what `put-back` exchanges, to which revision it raises the datastore, and what it discards. All of this is decided and journaled
-//! before the first exchange.
+//! Plans the step `put-back`, which exchanges the live data with the rollback copy. The copy's revision is raised above any that clients
+//! have seen. The paths, that revision and the discarded writes are journaled before the first exchange.
 
 use std::path::Path;
 
@@ -19,7 +19,7 @@ use crate::exchange::{carry, sides};
 use crate::facts::discovery::Installation;
 use crate::facts::history::History;
 use crate::facts::token;
-use crate::files::fault::{Attempt as _, human, refused, stale};
+use crate::files::fault::{Attempt as _, needs_human, refused, stale};
 use crate::files::tree::inode;
 use crate::node::record::ExchangePlan;
 use crate::node::step::Step;
@@ -43,21 +43,22 @@ fn decide(step: &mut Step<'_>, seen_revision: u64) -> Result<ExchangePlan, Fault
     // The old binary may already be installed. A restore exchanges the data and then the binary, and may have been interrupted between the
     // two. In mode `binary-only`, the old binary was restored first and then failed on the data.
     let binary = step.binary_digest()?;
-    let may_have_old_binary = step.run().restore_plan.is_some() || step.run().leaves_data();
-    if binary != target.new && (!may_have_old_binary || binary != target.old) {
+    let may_have_old_binary = step.run().restore_plan.is_some() || step.run().keeps_live_data();
+    let is_expected_binary = binary == target.new || (may_have_old_binary && binary == target.old);
+    if !is_expected_binary {
         return Err(refused(
             "the new version is not installed, so the live data may be newer than the rollback copy: only the binary \
              can be rolled back",
         ));
     }
-    let live_inode = check_sides(step, &copy)?;
+    let live_inode = verify_live_data_and_copy(step, &copy)?;
     let found = Installation::of_unit(step.places, &target.unit)?;
     token::matches(&found.config, Path::new(&copy.path)).map_err(|why| {
         let run = &step.mutation.run;
         let next = format!("set the previous token in the configuration, then run: belay resume {run}");
-        human(format!("the rollback copy was not restored: {why}"), &next)
+        needs_human(format!("the rollback copy was not restored: {why}"), &next)
     })?;
-    let seen_revision = seen_revision.max(step.run().seen_at_turn.unwrap_or(0));
+    let seen_revision = seen_revision.max(step.run().revision_at_rollback.unwrap_or(0));
     let what = || "the datastore in the rollback copy could not be read";
     let copy_datastore = Datastore::of_home(&home_of_copy(&copy), target.datastore).attempt(what)?;
     let kept_revision = copy_datastore.revision().attempt(what)?;
@@ -120,12 +121,12 @@ fn first_lost_revision(step: &Step<'_>, kept_revision: u64) -> Since {
 
 /// Checks that both directories belong to this run and that the rollback copy is unchanged. The live directory must be the one that was
 /// copied, or the one that a restore put in its place. Returns the inode of the live directory.
-fn check_sides(step: &Step<'_>, kept: &RollbackCopyProof) -> Result<u64, Fault> {
+fn verify_live_data_and_copy(step: &Step<'_>, kept: &RollbackCopyProof) -> Result<u64, Fault> {
     let restored_inode = step.run().restore_plan.as_ref().map(|plan| plan.kept_inode);
     let live = inode(&step.server()).filter(|live| *live == kept.server_inode || Some(*live) == restored_inode);
     let copy = inode(Path::new(&kept.path)).filter(|copy| *copy == kept.keep_inode);
     let (Some(live), Some(_)) = (live, copy) else {
-        return Err(human(
+        return Err(needs_human(
             format!("{} and {} are not the directories of this run", step.server().display(), kept.path),
             &hint_to_restore_backup(&step.mutation.run),
         ));
@@ -134,7 +135,7 @@ fn check_sides(step: &Step<'_>, kept: &RollbackCopyProof) -> Result<u64, Fault> 
         // An earlier attempt may have raised its revision already. Then the copy differs only by that row and is
         // intact.
         if !has_raised_revision(step, kept) {
-            return Err(human(
+            return Err(needs_human(
                 format!("the rollback copy {} was altered", kept.path),
                 &hint_to_restore_backup(&step.mutation.run),
             ));

@@ -1,4 +1,5 @@
-//! Gathers the facts of a rehearsal or a drill: those of the live server, or of a backup on this machine.
+//! Gathers the facts for a run on an isolated clone: a rehearsal, which tests an upgrade, or a drill, which tests a restore. They describe
+//! the live server, or a backup on this machine.
 
 use belay_facts::{CopyKind, DatastoreFacts, DatastoreKind, ErrorCode, Facts, NodeRole, why_no_room};
 use belay_plan::{NodePreconditions, Refusal, earlier_node, with_earlier_cluster};
@@ -99,7 +100,7 @@ async fn read_copy(context: &Context, copy: StoredCopy) -> Result<CloneSource, E
         .with_hint("belay prune"));
     }
     log::info!("Reading the backup in {}", copy.path.display());
-    let mut link = open_link(context.node()).await?.into_clone().await?;
+    let mut link = open_link(context.node()).await?.into_link_to_clone().await?;
     let read = async {
         let found = copy.send(&mut link, |_, _| {}).await?;
         link.earlier(CopyKind::Backup, &copy.run).await.map(|earlier| (found, earlier))
