@@ -120,7 +120,7 @@ pub fn decide(situation: Situation, releases: &Releases, memory: &mut Memory) ->
     if memory.refusal.is_some() {
         return Decision::Work(work(None));
     }
-    // Nobody approves plans at night, so the plan is proposed as soon as the release is old enough.
+    // Wait, unless a plan needs approval: that plan is proposed before the maintenance window, so that it can be approved by day.
     if !candidate.lacks_approval || obstacles.iter().any(|obstacle| matches!(obstacle, Obstacle::TooYoung { .. })) {
         return Decision::Later(with_failed_attempt(waiting, &history, &release), work(None));
     }

@@ -11,7 +11,11 @@ use crate::{Applies, Declaration, Idempotence, Run};
 pub(crate) const DECLARATION: Declaration = Declaration {
     title: "Check the other servers",
     done: "The other servers are healthy",
-    applies: Applies { runs: &[Run::Member, Run::Reboot], is_added: false, is_optional: |mode| !mode.has_shared_datastore() },
+    applies: Applies {
+        runs: &[Run::Member, Run::Reboot],
+        is_added: false,
+        is_optional: |mode| !mode.has_shared_datastore(),
+    },
     precondition: "none",
     effect: "none",
     proof: "etcd's status on every other server, or that another API is ready, at most 2 s before the stop",

@@ -30,7 +30,7 @@ const PAGE_OF_DEFINITIONS: u32 = 25;
 const MAX_PAGE: usize = 128 * 1024 * 1024;
 const MANAGERS: &str = "users.managers";
 
-/// A kind, and the facts that are unknown without it, by their names in rules.
+/// A kind, and the names of the facts that are missing if it cannot be listed.
 type KindAndFacts = (ApiResource, &'static [&'static str]);
 
 fn built_in_kinds() -> Vec<KindAndFacts> {

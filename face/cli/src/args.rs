@@ -69,7 +69,7 @@ pub struct Args {
 }
 
 impl Args {
-    /// Formats that only one command has are for a machine, so all else that it prints is as with JSON.
+    /// With any format other than text, all other messages are printed as they are with JSON.
     pub fn format(&self) -> OutputFormat {
         if self.output == Output::Text { OutputFormat::Text } else { OutputFormat::Json }
     }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 pub enum WorkloadSource {
     /// The API: the list is complete and current.
     Api,
-    /// The objects in the datastore: the list covers the whole cluster, and is only a sample of the workloads that cannot move freely.
+    /// Read from the datastore. The list has workloads of all nodes, but only a sample of those that cannot move freely.
     Datastore,
     /// There was no source, so the list is empty.
     Nobody,

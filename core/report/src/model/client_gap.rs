@@ -17,8 +17,8 @@ pub struct ClientGap {
     pub gap: Span,
     /// The start and the end of each outage.
     pub outages: Vec<(Timestamp, Timestamp)>,
-    /// `false` if a part was not measured. Belay stops probing a server when its upgrade has ended, so the other servers are not probed
-    /// while the last of three restarts.
+    /// `false` if a part was not measured. Belay stops probing a server when its upgrade has ended, so no other server is probed
+    /// when the last server restarts.
     pub complete: bool,
     /// Whether the run of a server was interrupted, so that the API was not probed for a while.
     pub interrupted: bool,

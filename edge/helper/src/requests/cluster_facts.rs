@@ -1,5 +1,5 @@
-//! The facts of the cluster, for a planner. API access would let the planner read secrets, and the helper has no TLS. So the `belay` binary
-//! on this node queries the API, and only the facts leave the node.
+//! Returns the cluster's facts to a user whose SSH key may only create plans. That user gets no API access, which would expose Secrets.
+//! The helper has no TLS client, so it runs the `belay` binary on this node to query the API.
 
 use std::process::Command;
 use std::time::Duration;

@@ -14,17 +14,17 @@ use crate::logins::own_key::OwnKey;
 
 pub struct Round<'a> {
     key: &'a OwnKey,
-    site: &'a ClusterView,
+    cluster: &'a ClusterView,
     public_key: String,
     enrolment: Enrolment,
 }
 
 impl<'a> Round<'a> {
-    pub async fn begin(key: &'a OwnKey, site: &'a ClusterView, enrolment: Enrolment) -> Result<Self, Error> {
-        let public_key = key.make(&site.server).await?;
-        let enrolment = Enrolment { is_on: true, server: site.server.clone(), ..enrolment };
+    pub async fn begin(key: &'a OwnKey, cluster: &'a ClusterView, enrolment: Enrolment) -> Result<Self, Error> {
+        let public_key = key.make(&cluster.server).await?;
+        let enrolment = Enrolment { is_on: true, server: cluster.server.clone(), ..enrolment };
         key.keep(&enrolment)?;
-        Ok(Self { key, site, public_key, enrolment })
+        Ok(Self { key, cluster, public_key, enrolment })
     }
 
     pub fn node(&mut self, name: &str) -> &mut EnrolledNode {
@@ -36,7 +36,7 @@ impl<'a> Round<'a> {
     }
 
     pub fn line(&self) -> String {
-        self.site.line(&self.public_key, &self.enrolment)
+        self.cluster.line(&self.public_key, &self.enrolment)
     }
 
     /// Afterwards, each node has either a verified login or a recorded problem.
@@ -44,7 +44,7 @@ impl<'a> Round<'a> {
         if nodes.is_empty() {
             return self.key.keep(&self.enrolment);
         }
-        self.site.api.remove_enrolment_pods().await?;
+        self.cluster.api.remove_enrolment_pods().await?;
         self.try_logins(nodes).await?;
         let needing_pod = self.nodes_where(nodes, EnrolledNode::wants_pod);
         let added = self.add_lines(&needing_pod).await?;
@@ -85,7 +85,7 @@ impl<'a> Round<'a> {
             }
         }
         for (name, login) in run_concurrently(logins).await {
-            let is_ready = self.site.is_ready(&name);
+            let is_ready = self.cluster.is_ready(&name);
             self.node(&name).note_login(login, is_ready);
         }
         Ok(())
@@ -97,7 +97,9 @@ impl<'a> Round<'a> {
         had_no_line.iter().for_each(|name| self.node(name).line = Some(line.clone()));
         self.key.keep(&self.enrolment)?;
         let mut added = Vec::new();
-        for (name, message) in self.site.run_pods(nodes, &self.site.adding(&self.public_key, &self.enrolment)).await {
+        for (name, message) in
+            self.cluster.run_pods(nodes, &self.cluster.adding(&self.public_key, &self.enrolment)).await
+        {
             let node = self.node(&name);
             match message.and_then(|message| SshServer::read(&message, node.address)) {
                 Ok(sshd) => {
@@ -118,7 +120,7 @@ impl<'a> Round<'a> {
     }
 
     async fn remove_lines(&mut self, nodes: &[String]) -> Result<(), Error> {
-        for (name, message) in self.site.run_pods(nodes, &Edit::removing(&self.public_key)).await {
+        for (name, message) in self.cluster.run_pods(nodes, &Edit::removing(&self.public_key)).await {
             match message.and_then(|message| SshServer::ensure_done(&message)) {
                 Ok(()) => self.node(&name).line = None,
                 Err(why) => log::warn!("Belay's key could not be removed from authorized_keys on {name}: {why}"),
@@ -134,7 +136,7 @@ impl<'a> Round<'a> {
             self.nodes_where(nodes, |node| node.trouble.is_none() && node.line.as_ref().is_some_and(|it| *it != line))
         {
             match self
-                .site
+                .cluster
                 .adding(&self.public_key, &self.enrolment)
                 .by_login(self.key.destination(&name)?, self.node(&name).address)
                 .await

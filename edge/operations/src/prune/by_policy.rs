@@ -23,7 +23,7 @@ const RECENT_UPGRADES: usize = 3;
 /// A download that is unused for this long belongs to a release that was rolled back, or is no longer wanted.
 const UNUSED_DAYS: u64 = 45;
 
-/// A run of this machine's own cluster on one of its nodes.
+/// One node's part of a run in this machine's cluster.
 struct NodeRun {
     dir: RunDir,
     plan: NodePlan,
@@ -35,11 +35,8 @@ pub async fn clean_up(context: &Context, keep: Retention) -> Result<usize, Error
     let mut local_items = cached_files(context)?;
     let runs = own_runs(context)?;
     let last = runs.iter().rfind(|run| run.has_changed_k3s()).map(|run| &run.plan.to);
-    local_items = local_items
-        .into_iter()
-        .flat_map(|item| unused_part(item, last))
-        .chain(spare_among_copies(&runs, keep))
-        .collect();
+    local_items =
+        local_items.into_iter().flat_map(|item| unused_part(item, last)).chain(removable_copies(&runs, keep)).collect();
     let mut removed = remove_each(&local_items);
 
     // A node that the last run did not see in the cluster has left it.
@@ -110,13 +107,13 @@ fn unused_part(release: Item, running: Option<&K3sVersion>) -> Vec<Item> {
 }
 
 pub(super) fn spare_copies(context: &Context, keep: Retention) -> Result<Vec<Item>, Error> {
-    Ok(spare_among_copies(&own_runs(context)?, keep))
+    Ok(removable_copies(&own_runs(context)?, keep))
 }
 
 /// Returns the backup copies that are incomplete, or that the retention `keep` no longer covers.
 ///
 /// Belay removes only the copies that a journal on this machine records. Each location keeps its own good backups.
-fn spare_among_copies(runs: &[NodeRun], keep: Retention) -> Vec<Item> {
+fn removable_copies(runs: &[NodeRun], keep: Retention) -> Vec<Item> {
     if !matches!(keep, Retention::Periods { .. }) {
         return Vec::new();
     }

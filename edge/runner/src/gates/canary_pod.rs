@@ -1,7 +1,7 @@
 use belay_cluster::{CanaryTime, ClusterError};
 use serde_json::json;
 
-use self::ahead::CanaryAhead;
+use self::ahead::BackgroundCanary;
 use super::{Expectation, GateResult, unchecked};
 use crate::session::{ClusterAccess, NodeInfo};
 
@@ -10,14 +10,14 @@ mod ahead;
 #[derive(Default)]
 pub struct State {
     /// The last canary pod that was started.
-    pod: Option<CanaryAhead>,
+    pod: Option<BackgroundCanary>,
     /// Whether the run has tried to start a canary pod before the step `baseline`.
-    pub has_begun_ahead: bool,
+    pub was_started_early: bool,
 }
 
 impl State {
-    /// Starts a canary pod, unless a recent one has an unused result. `after_start` is whether this run has started K3s.
-    /// The pod from before the stop may still exist then, so the two have different names.
+    /// Starts a canary pod, or reuses a recent one whose result no check has read. `after_start` is whether this run has started K3s.
+    /// The pods from before and after that start have different names, because both may exist.
     ///
     /// Returns `None` if the node has no image for it.
     ///
@@ -28,13 +28,13 @@ impl State {
         cluster: &mut ClusterAccess,
         node: &NodeInfo,
         after_start: bool,
-    ) -> Result<Option<&mut CanaryAhead>, ClusterError> {
-        if !self.pod.as_ref().is_some_and(CanaryAhead::is_usable)
+    ) -> Result<Option<&mut BackgroundCanary>, ClusterError> {
+        if !self.pod.as_ref().is_some_and(BackgroundCanary::is_usable)
             && let Some(image) = cluster.canary_image(node).await?
         {
             let api = cluster.api().await?;
             let when = if after_start { CanaryTime::AfterStart } else { CanaryTime::BeforeStop };
-            self.pod = Some(CanaryAhead::begin(api, (node.name_in_cluster(), when), node.name.clone(), image));
+            self.pod = Some(BackgroundCanary::begin(api, (node.name_in_cluster(), when), node.name.clone(), image));
         }
         Ok(self.pod.as_mut())
     }
@@ -42,7 +42,7 @@ impl State {
     /// Stops watching the pod. If its result was used, it is already being deleted, and this waits until it is gone. The
     /// caller must delete any other pod.
     pub async fn finish(&mut self) {
-        if let Some(mut pod) = self.pod.take().filter(CanaryAhead::is_spent) {
+        if let Some(mut pod) = self.pod.take().filter(BackgroundCanary::is_result_used) {
             pod.ended().await;
         }
     }

@@ -259,7 +259,7 @@ async fn ask_twice(
         sites.push(site);
         first.push(answer);
     }
-    // Each rejected request counts towards a ban, so it is not repeated.
+    // Tools such as fail2ban ban a client after several rejected requests, so these are not repeated.
     let is_refusal = |answer: &Option<SiteAnswer>| answer.as_ref().is_some_and(SiteAnswer::is_refusal);
     let repeated: Vec<Site> =
         sites.iter().zip(&first).filter(|(_, it)| !is_refusal(it)).map(|(site, _)| site.clone()).collect();

@@ -39,10 +39,10 @@ type Listing = JoinHandle<Result<Vec<Workload>, ClusterError>>;
 pub async fn begin_canary_ahead(session: &mut Session, gate_states: &mut GateStates, plan: &NodePlan) {
     let needs_canary =
         plan.steps().any(|step| step.kind == StepKind::Baseline && step.gates.contains(&GateName::CanaryPod));
-    if !needs_canary || gate_states.canary_pod.has_begun_ahead {
+    if !needs_canary || gate_states.canary_pod.was_started_early {
         return;
     }
-    gate_states.canary_pod.has_begun_ahead = true;
+    gate_states.canary_pod.was_started_early = true;
     // The server may have renewed its certificates at its start.
     if !session.lacks_api() || session.renew_credentials().await.is_ok() {
         let _ = gate_states.canary_pod.begin(&mut session.cluster, &session.info, false).await;

@@ -20,7 +20,7 @@ impl Take for Start {
         let proof = take_on_node(session, step, recorder).await?;
         gate_states.since_start = SinceStart::default();
         // When a server starts, it renews certificates that expire soon. If the new ones cannot be read now, the health
-        // checks report that error. The start of an agent renews none of the server's.
+        // checks report that error. An agent's start does not change Belay's credentials.
         if !session.lacks_api() {
             let _ = session.renew_credentials().await;
         }

@@ -12,14 +12,14 @@ const TIMEOUT: Duration = Duration::from_secs(45);
 ///
 /// It tests only the kubelet that is running when it is created, so it is not created before its health check could
 /// run. If this value is dropped, the pod is no longer watched, and the run removes it when it ends.
-pub struct CanaryAhead {
+pub struct BackgroundCanary {
     pub image: String,
     created: Instant,
     started: Option<oneshot::Receiver<CanaryOutcome>>,
     ended: JoinHandle<CanaryOutcome>,
 }
 
-impl CanaryAhead {
+impl BackgroundCanary {
     pub fn begin(api: Api, (run, when): (String, CanaryTime), node: String, image: String) -> Self {
         let (sender, started) = oneshot::channel();
         let image_of_pod = image.clone();
@@ -33,11 +33,11 @@ impl CanaryAhead {
 
     /// Whether a health check may use the result: it has not been used yet, and is not so old that the node may have changed.
     pub fn is_usable(&self) -> bool {
-        !self.is_spent() && self.created.elapsed() < TIMEOUT
+        !self.is_result_used() && self.created.elapsed() < TIMEOUT
     }
 
     /// Whether its result was used.
-    pub fn is_spent(&self) -> bool {
+    pub fn is_result_used(&self) -> bool {
         self.started.is_none()
     }
 
@@ -61,7 +61,7 @@ fn abandoned(why: &dyn std::fmt::Display) -> CanaryOutcome {
     CanaryOutcome { message: format!("it was cancelled: {why}"), ..CanaryOutcome::default() }
 }
 
-impl Drop for CanaryAhead {
+impl Drop for BackgroundCanary {
     fn drop(&mut self) {
         self.ended.abort();
     }
@@ -71,11 +71,11 @@ impl Drop for CanaryAhead {
 mod tests {
     use super::*;
 
-    fn answered(ago: Duration) -> CanaryAhead {
+    fn answered(ago: Duration) -> BackgroundCanary {
         let (sender, started) = oneshot::channel();
         sender.send(CanaryOutcome { answered: true, ..CanaryOutcome::default() }).unwrap();
         let ended = tokio::spawn(async { CanaryOutcome::default() });
-        CanaryAhead { image: String::new(), created: Instant::now() - ago, started: Some(started), ended }
+        BackgroundCanary { image: String::new(), created: Instant::now() - ago, started: Some(started), ended }
     }
 
     /// A server's pod can answer long before its baseline, because the server waits until all agents are staged.

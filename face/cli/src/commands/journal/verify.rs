@@ -86,7 +86,7 @@ pub async fn verify(context: &Context, args: &JournalSource, export: Option<&Pat
     };
 
     let trail = Trail::read(export, machine.as_ref(), &run).await?;
-    // A run in progress may have added records, and the journal must not be older than the audit trail.
+    // Read the journal again: a run in progress may have added records, and it must not be older than the audit trail.
     let journal = read_journal(context, args).await?;
     let coordinator = trail.examine(&journal, local_plan.as_ref().map(NodePlan::node))?;
     let nodes = match &journal.dir {
