@@ -109,7 +109,7 @@ fn is_cordoned(node: &Node) -> bool {
     node.spec.as_ref().and_then(|spec| spec.unschedulable).unwrap_or(false)
 }
 
-/// Belay's cordon of this node, if any. The annotations alone do not prove one: `kubectl uncordon` leaves them in place, so they
+/// Belay's cordon of this node, if any. The annotations alone are no evidence: `kubectl uncordon` leaves them in place, so they
 /// may still be there when someone else cordons the node later.
 fn cordon_of(node: &Node) -> Option<Cordon> {
     let of_others = node.managed_fields().iter().filter(|entry| entry.manager.as_deref() != Some(MANAGER));

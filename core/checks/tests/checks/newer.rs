@@ -128,7 +128,8 @@ fn an_upgrade_path_may_begin_and_end_beyond_the_tables() {
 #[test]
 fn a_hop_in_between_must_be_known_to_exist() {
     let mut releases = knowledge().releases.clone();
-    // The known releases of 1.36 have an older etcd than the one that runs.
+    // The known releases of 1.36 have an older etcd than the one that runs. For the newest, only its binary says so.
+    releases.learn(&tag("1.36.6"), Components { etcd: Some("3.6.14".into()), ..Components::default() });
     let upgrade_paths = |releases: &Releases| {
         [upgrade_path(releases, "1.35.12", Some("3.6.16"), "1.37.4"), upgrade_path(releases, "1.37.2", None, "1.39.0")]
     };

@@ -86,7 +86,7 @@ impl Effect for SaveRollbackCopy {
 
 /// Whether this run may already have replaced the binary or the data, so that a rollback needs the existing copy.
 ///
-/// The journal records an intent before each step. The intent of `swap` does not prove that the binary was replaced: the power may have
+/// The journal records an intent before each step. The intent of `swap` does not imply that the binary was replaced: the power may have
 /// failed first, and then the old version has run again. So the installed binary decides. The intent of `restore` is enough, because the
 /// next boot completes an interrupted restore.
 fn may_be_exchanged(step: &Step<'_>) -> Result<bool, Fault> {
@@ -119,7 +119,7 @@ fn copy_server(
     let copy_home = Home::of(copy.datastore.as_ref().unwrap_or(&copy.server));
     let mark = mark_with(&copy_home, kind, &copied.digests)?;
     let stamps_after = stamps(&home, kind)?;
-    // Unchanged stamps prove that nothing wrote to the live datastore during the copy. Without that proof, compare its content with the
+    // Unchanged stamps show that nothing wrote to the live datastore during the copy. If they changed, compare its content with the
     // mark.
     let copied_files = mark.files.iter().map(|(name, size, modified, _)| (name, *size, *modified));
     let live_files = stamps_after.iter().map(|it| (&it.name, it.size, it.modified));

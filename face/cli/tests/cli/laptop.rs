@@ -16,7 +16,7 @@ fn belay(args: &[&str]) -> (Option<i32>, String) {
 fn the_example_cluster_has_two_blockers_and_names_what_to_install_first() {
     let readme = include_str!("../../../../README.md");
     let line = readme.lines().find(|line| line.contains("--facts")).unwrap();
-    let args: Vec<&str> = line.strip_prefix("cargo run --bin belay -- ").unwrap().split(' ').collect();
+    let args: Vec<&str> = line.strip_prefix("cargo run -- ").unwrap().split(' ').collect();
     let (code, text) = belay(&args);
     assert_eq!(code, Some(1), "{text}");
     assert!(text.lines().next().unwrap().contains("Cannot upgrade to v1.35.9+k3s1 yet: 2 blockers"), "{text}");

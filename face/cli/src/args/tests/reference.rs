@@ -100,6 +100,8 @@ fn every_command_line_of_readme_and_the_manual_is_read() {
     let mut refused = Vec::new();
     for file in pages {
         let page = fs::read_to_string(&file).unwrap().replace("cargo run --", "belay");
+        // The shell replaces this process substitution with a path.
+        let page = page.replace(r#"<(printf '%s' "$CONFIG")"#, "FILE");
         for line in command_lines(&page) {
             refused.extend(refusal(line).map(|why| format!("{}: {why}", file.display())));
             lines += 1;
