@@ -1,4 +1,4 @@
-//! Decides which nodes may continue in a run with several nodes, and how such a run ends.
+//! Decides which nodes may continue in a run with several nodes.
 //!
 //! Each node has its own [`RunState`] and its own loop, as if it were the only node. This module only decides when a node must wait for
 //! others: all nodes are prepared before the first one is stopped, and no further node starts after one has rolled back.
@@ -6,12 +6,17 @@
 //! After its preparation, a node needs one of the `at_once` concurrency slots of its group to stop K3s. [`RunState::rollback_decision`] is unrelated
 //! to that order: it is the node's decision to roll back.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use belay_facts::{Mutant, mutated};
-use belay_plan::{Goal, Group, NodePlan, Plan, Reached, RollbackMode, StepKind};
+use belay_plan::{Goal, Group, NodePlan, Plan, RollbackMode, StepKind};
 
+pub use self::end::{ClusterEnd, cluster_end, end_of_all};
+pub use self::rollback_slots::RollbackSlots;
 use crate::{EndState, Halt, RunState};
+
+mod end;
+mod rollback_slots;
 
 /// What the run of one node may do now.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -216,53 +221,6 @@ pub fn has_etcd_ahead(plan: &Plan, states: &NodeStates) -> bool {
         && plan.nodes.iter().filter(is_committed).all(NodePlan::has_only_etcd)
 }
 
-/// The agents that may roll back now, even if the journal does not show that yet.
-///
-/// An agent in a wave releases its concurrency slot when its health checks have passed. If its soak fails, it needs a slot again to
-/// roll back.
-#[derive(Clone, Debug, Default)]
-pub struct RollbackSlots(BTreeSet<String>);
-
-impl RollbackSlots {
-    /// Whether this node must wait before its rollback stops K3s. If it need not wait, this call assigns it a slot.
-    pub fn must_wait(&mut self, plan: &Plan, states: &NodeStates, node: &str) -> bool {
-        let must_wait = !self.waits_for(plan, states, node).is_empty() && !mutated(Mutant::BackWithoutPlace);
-        if !must_wait && states.get(node).is_some_and(is_rolling_back) {
-            self.0.insert(node.to_owned());
-        }
-        must_wait
-    }
-
-    /// The agents that hold the concurrency slots, if this node needs a slot for its rollback.
-    #[must_use]
-    pub fn waits_for<'a>(&self, plan: &'a Plan, states: &NodeStates, node: &str) -> Vec<&'a String> {
-        let needs_slot = states.get(node).is_some_and(|state| is_rolling_back(state) && !self.has_slot(node, state));
-        if !needs_slot {
-            return Vec::new();
-        }
-        let mut groups = plan.order.iter().filter(|group| group.overlaps);
-        let Some(group) = groups.find(|group| group.nodes.iter().any(|name| name == node)) else { return Vec::new() };
-        let holds_slot = |name: &&String| {
-            states.get(*name).is_some_and(|state| {
-                // The health checks of a rollback may need a pod on the node that is waiting, so the slot is free once K3s has started.
-                let has_released_slot = state.end().is_some()
-                    || state.rollback_decision().is_some_and(|(reached, _)| *reached == Reached::Prepared)
-                    || state.is_done(&format!("{name}.back.{}", StepKind::Start));
-                state.has_left_preparation(name) && !has_released_slot && self.has_slot(name, state)
-            })
-        };
-        let slot_holders: Vec<&String> = group.nodes.iter().filter(holds_slot).collect();
-        if slot_holders.len() >= group.at_once { slot_holders } else { Vec::new() }
-    }
-
-    /// Whether the node still has the slot of its upgrade, or has received one for its rollback.
-    fn has_slot(&self, node: &str, state: &RunState) -> bool {
-        !has_passed_gates(node, state)
-            || self.0.contains(node)
-            || state.has_begun(&format!("{node}.back.{}", StepKind::Stop))
-    }
-}
-
 /// Whether the new version is up on the node, and only its soak is left.
 #[must_use]
 pub fn has_passed_gates(node: &str, state: &RunState) -> bool {
@@ -279,55 +237,6 @@ pub fn must_finish(plan: &Plan, states: &NodeStates, node: &str) -> bool {
             .is_some_and(|state| STEPS_THAT_DISCARD_DATA.iter().any(|kind| has_begun(other, state, *kind)))
     };
     plan.node(node).is_some_and(NodePlan::is_restored_together) && plan.nodes.iter().any(has_discarded_data)
-}
-
-/// How the run of a cluster has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClusterEnd {
-    /// The cluster as a whole has one of the end states of a single-node run.
-    Whole(EndState),
-    /// Some nodes have the new version and some the old one, and all are healthy.
-    Halted,
-}
-
-impl ClusterEnd {
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Whole(end) => end.name(),
-            Self::Halted => "halted",
-        }
-    }
-
-    /// The exit code of `belay`. `asked` means that the user requested the rollback.
-    #[must_use]
-    pub const fn exit_code(self, asked: bool) -> u8 {
-        match self {
-            Self::Whole(end) => end.exit_code(asked),
-            Self::Halted => 3,
-        }
-    }
-}
-
-/// How the run of a cluster has ended. `None` while the run of a node is open.
-#[must_use]
-pub fn cluster_end(states: &NodeStates) -> Option<ClusterEnd> {
-    end_of_all(states.values().map(RunState::end))
-}
-
-/// How the run of a cluster has ended, given the end state of each node.
-pub fn end_of_all(ends: impl Iterator<Item = Option<EndState>>) -> Option<ClusterEnd> {
-    let ends: Vec<EndState> = ends.collect::<Option<_>>()?;
-    let any = |state| ends.contains(&state);
-    let all = |state| ends.iter().all(|end| *end == state);
-    Some(ClusterEnd::Whole(match () {
-        () if any(EndState::NeedsHuman) => EndState::NeedsHuman,
-        () if any(EndState::Abandoned) => EndState::Abandoned,
-        () if all(EndState::Committed) => EndState::Committed,
-        () if any(EndState::Committed) => return Some(ClusterEnd::Halted),
-        () if any(EndState::Restored) => EndState::Restored,
-        () => EndState::Unchanged,
-    }))
 }
 
 /// Why no other node may start after this one: it rolled back, or it did not get the new version.
