@@ -28,7 +28,7 @@ pub enum Release {
     Good,
     /// It ends before it is ready.
     NoStart,
-    /// It becomes active, but a gate says no.
+    /// It becomes active, but a health check fails.
     NeverWell,
     /// It passes the gates and fails in the soak.
     DiesLater,

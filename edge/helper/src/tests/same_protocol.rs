@@ -178,7 +178,7 @@ fn schedule(dice: &mut Dice, node: &Node, class: RollbackMode) -> Vec<Act> {
         } else {
             Op::PutBack(PutBack { seen: 7 })
         };
-        ops.push(Op::Turn { seen: 7, class, why: "a gate says no".into() });
+        ops.push(Op::Turn { seen: 7, class, why: "a health check fails".into() });
         ops.extend([Op::Stop(Stop), undo, Op::Start(Start), Op::Cleanup(Cleanup { keep_way_back: false })]);
     }
     let mut acts = Vec::new();

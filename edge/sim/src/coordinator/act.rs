@@ -210,12 +210,12 @@ impl Coordinator {
         }
         if life.version == Version::New {
             match (world.release, step.kind) {
-                (Release::NeverWell, _) => return check_failed("a gate says no"),
+                (Release::NeverWell, _) => return check_failed("a health check fails"),
                 (Release::DiesLater, StepKind::Soak) => return check_failed("it died in the soak"),
                 _ => {}
             }
         } else if world.new_ran_on == Some(life.server) && !world.old_works_on_new_data {
-            return check_failed("the old version is not well on these data");
+            return check_failed("the old version is unhealthy with this data");
         }
         if step.kind == StepKind::Gate && forward {
             self.ask(world, Op::Vouch, false)?;

@@ -19,7 +19,7 @@ fn a_run_that_needed_a_human_can_be_resumed() {
     resumed.event = Event::Resumed { by: "test".into(), belay: "0".into(), back: false };
     state.apply(&plan, &resumed).unwrap();
     assert!(matches!(state.next(&plan), Command::Do { attempt: 1, .. }), "{:?}", state.next(&plan));
-    assert!(state.rollback_decision().is_some(), "it still goes back");
+    assert!(state.rollback_decision().is_some(), "it still rolls back");
 }
 
 /// A gate of the way back had said no. The human then restarted K3s, but every resume asked about the earlier K3s
