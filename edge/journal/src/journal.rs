@@ -80,7 +80,7 @@ impl JournalError {
     /// Whether the only problem was a full disk.
     #[must_use]
     pub fn is_full_disk(&self) -> bool {
-        matches!(self, Self::Append { source, .. } if source.kind() == std::io::ErrorKind::StorageFull)
+        matches!(self, Self::Append { source, .. } if ErrorCode::of_io(source) == ErrorCode::DiskFull)
     }
 }
 

@@ -10,7 +10,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use belay_engine::{Fault, FaultKind};
-use belay_facts::Digest;
+use belay_facts::{Digest, ErrorCode};
 use belay_journal::{at_low_priority, durable};
 use belay_plan::Step;
 use belay_steps::{BackupReceipt, CopyBackup, CopyProof, ProveBackup};
@@ -44,7 +44,7 @@ pub fn copy_and_verify(
     let complete = parent.join(run);
     let partial = parent.join(format!("{run}.partial"));
     let failed = |path: &Path, error: &io::Error| {
-        let kind = if error.kind() == io::ErrorKind::StorageFull { FaultKind::Space } else { FaultKind::Failed };
+        let kind = if ErrorCode::of_io(error) == ErrorCode::DiskFull { FaultKind::Space } else { FaultKind::Failed };
         copy_fault(kind, format!("the backup could not be copied to {}: {}: {error}", to.display(), path.display()))
     };
     let mut expected: BTreeMap<String, Digest> = receipt.files.iter().cloned().collect();
