@@ -77,9 +77,9 @@ fn evaluate(
         _ => None,
     };
     if let Some(file) = &request.write_baseline {
-        write_json(file, "the baseline", &Baseline::from_findings(&all_findings))?;
+        write_json(file, "the baseline", &Baseline::from_findings(&all_findings, facts))?;
     }
-    let is_known = |finding: &Finding| baseline.as_ref().is_some_and(|baseline| baseline.knows(finding));
+    let is_known = |finding: &Finding| baseline.as_ref().is_some_and(|baseline| baseline.knows(finding, facts));
     let (known, findings): (Vec<Finding>, Vec<Finding>) = all_findings.into_iter().partition(is_known);
     let next = match &to {
         Some(to) if blocks(&findings) => upgrade_path_hints(facts, to, knowledge),

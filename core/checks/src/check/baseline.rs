@@ -1,8 +1,13 @@
 use std::collections::BTreeSet;
 
+use belay_facts::Facts;
 use serde::{Deserialize, Serialize};
 
+use self::subject::Repository;
 use crate::findings::finding::{Finding, Verdict};
+
+mod earlier;
+mod subject;
 
 /// The format that this build writes and reads.
 const FORMAT: &str = "baseline/v1";
@@ -17,25 +22,23 @@ pub struct Baseline {
 }
 
 /// A finding counts as known if rule, node and certainty are the same. Its evidence may differ, because days and sizes
-/// change by themselves. But if the evidence names a repository file that is not listed here, the finding is new.
+/// change by themselves. But if it is about an object or a file in a repository that is not listed here, the finding is new.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct KnownFinding {
     rule: String,
     node: Option<String>,
     verdict: Verdict,
-    /// The evidence from repository files, without line numbers: those move when somebody edits other lines.
+    /// The objects and files in repositories that the finding is about.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     files: BTreeSet<String>,
 }
 
-/// Returns the evidence from repository files, without line numbers.
-fn evidence_in_files(finding: &Finding) -> BTreeSet<String> {
-    // An absolute path is a file on a node.
-    let is_in_repository =
-        |evidence: &&String| Finding::location_in_evidence(evidence).is_some_and(|(file, _)| !file.starts_with('/'));
-    let without_line = |evidence: &String| evidence.rsplit_once(':').map(|(before, _)| before.to_owned());
-    finding.evidence.iter().filter(is_in_repository).filter_map(without_line).collect()
+impl KnownFinding {
+    fn covers_files_of(&self, finding: &Finding, repository: &Repository<'_>) -> bool {
+        repository.ids_of(finding).is_subset(&self.files)
+            || repository.subjects_of(finding).all(|subject| earlier::is_listed(&subject, &self.files))
+    }
 }
 
 /// Why a text cannot be used as a baseline.
@@ -48,14 +51,15 @@ pub enum BaselineError {
 }
 
 impl Baseline {
-    /// Makes a baseline of `findings` and keeps their order.
+    /// Makes a baseline of the findings in these facts, and keeps their order.
     #[must_use]
-    pub fn from_findings(findings: &[Finding]) -> Self {
+    pub fn from_findings(findings: &[Finding], facts: &Facts) -> Self {
+        let repository = Repository::in_facts(facts);
         let known = |finding: &Finding| KnownFinding {
             rule: finding.rule.clone(),
             node: finding.node.clone(),
             verdict: finding.verdict,
-            files: evidence_in_files(finding),
+            files: repository.ids_of(finding),
         };
         Self { belay: FORMAT.to_owned(), findings: findings.iter().map(known).collect() }
     }
@@ -75,12 +79,12 @@ impl Baseline {
 
     /// Whether the baseline contains this finding.
     #[must_use]
-    pub fn knows(&self, finding: &Finding) -> bool {
+    pub fn knows(&self, finding: &Finding, facts: &Facts) -> bool {
         let same = |known: &KnownFinding| {
             known.rule == finding.rule
                 && known.node == finding.node
                 && known.verdict == finding.verdict
-                && evidence_in_files(finding).is_subset(&known.files)
+                && known.covers_files_of(finding, &Repository::in_facts(facts))
         };
         self.findings.iter().any(same)
     }

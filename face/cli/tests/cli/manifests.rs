@@ -139,6 +139,39 @@ fn with_a_baseline_only_new_files_fail_the_check() {
 }
 
 #[test]
+fn another_object_in_a_known_file_is_new_also_with_a_baseline_of_an_earlier_version() {
+    let dir = folder();
+    let file = "git/old/pdb web.yaml";
+    let with = |more: &[&str]| belay(dir.path(), &[&["check", TO[0], TO[1], "--manifests", file], more].concat()).code;
+    assert_eq!(with(&["--write-baseline", "known.json"]), 1);
+    let entry = format!("policy/v1beta1 PodDisruptionBudget shop/web, gone in 1.25, now policy/v1 ({file}");
+    let finding = json!({ "rule": "belay-folder-api-gone", "node": null, "verdict": "yes", "files": [entry] });
+    write(dir.path(), "earlier.json", json!({ "belay": "baseline/v1", "findings": [finding] }).to_string());
+    let codes = || ["known.json", "earlier.json"].map(|baseline| with(&["--baseline", baseline]));
+    assert_eq!(codes(), [0, 0]);
+    write(dir.path(), file, budget("policy/v1beta1").replace("name: web", "name: web2"));
+    assert_eq!(codes(), [1, 1]);
+}
+
+#[test]
+fn a_baseline_finds_a_new_object_in_a_list_on_one_line_and_in_another_checkout() {
+    let object = |version, name| json!({ "apiVersion": version, "kind": "CronJob", "metadata": { "name": name } });
+    let dir = tempfile::tempdir().unwrap();
+    let check = |checkout: &str, items: &[Value], option| {
+        let list = json!({ "apiVersion": "v1", "kind": "List", "items": items });
+        write(dir.path(), &format!("{checkout}/all.json"), list.to_string());
+        let absolute = dir.path().join(checkout);
+        belay(dir.path(), &["check", TO[0], TO[1], "--manifests", absolute.to_str().unwrap(), option, "known.json"])
+            .code
+    };
+    let (removed, served) = ("batch/v1beta1", "batch/v1");
+    let items = [object(removed, "a"), object(served, "b"), object(served, "c"), object(removed, "d")];
+    assert_eq!(check("job-1", &items[..2], "--write-baseline"), 1);
+    assert_eq!(check("job-2", &items[..3], "--baseline"), 0);
+    assert_eq!(check("job-3", &items, "--baseline"), 1);
+}
+
+#[test]
 fn without_k3s_belay_checks_only_the_folders() {
     // With K3s on this machine, Belay would check that as well.
     assert!(
