@@ -57,9 +57,14 @@ pub struct Aftermath {
 }
 
 impl Aftermath {
+    /// What identifies the accepted regressions: their IDs, or their texts if an earlier version stored no IDs.
+    #[must_use]
+    pub fn accepted_regressions(&self) -> &[String] {
+        if self.accepted_ids.is_empty() { &self.accepted } else { &self.accepted_ids }
+    }
+
     fn is_accepted(&self, found: Regression<'_>) -> bool {
-        self.accepted_ids.iter().any(|id| id == found.id)
-            || self.accepted.iter().any(|accepted| legacy::is_same_regression(accepted, found.id, found.says))
+        self.accepted_regressions().iter().any(|accepted| legacy::is_same_regression(accepted, found.id, found.says))
     }
 }
 

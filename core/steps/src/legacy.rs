@@ -81,7 +81,7 @@ pub fn regression_id(finding: &str) -> &str {
     }
 }
 
-/// Whether an acceptance that has only the text of a finding covers the regression with this ID and text.
+/// Whether an acceptance, which is an ID or the text of a finding, covers the regression with this ID and text.
 #[must_use]
 pub fn is_same_regression(accepted: &str, id: &str, text: &str) -> bool {
     [id, regression_id(text)].contains(&regression_id(accepted))

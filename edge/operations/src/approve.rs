@@ -65,7 +65,8 @@ pub fn accept_follow_ups(context: &Context, options: &Approve) -> Result<Option<
         run.worse().chain(run.changed()).map(str::to_owned).chain(run.aftermath.accepted.clone()).collect();
     worse.sort();
     worse.dedup();
-    let ids = run.regressions().map(|found| found.id.to_owned()).chain(run.aftermath.accepted_ids.clone()).collect();
+    let mut ids = run.aftermath.accepted_regressions().to_vec();
+    ids.extend(run.regressions().map(|found| found.id.to_owned()));
     let run = run.id.clone();
     let accepted =
         Accepted { run, worse, ids, by: belay_journal::this_process().user, at: Clock::of_this_machine().wall() };

@@ -19,7 +19,7 @@ use crate::plan_inputs::judge::{RUN_UNFINISHED, judge, upgrade_path_hints};
 use crate::plan_inputs::preview::make_preview;
 pub use crate::request::Check;
 use crate::root::ensure_root;
-use crate::runs::since::{has_committed, judge_since, last_committed};
+use crate::runs::since::{JudgedSince, has_committed, judge_since, last_committed};
 
 const DURING_A_RUN: &str = "the state of the cluster: a run is changing it, so check again when that has ended";
 
@@ -117,7 +117,8 @@ pub async fn check_since(context: &Context, run: Option<&str>, accept: &[String]
             .with_hint(format!("see how it ended: belay report {}", run.id())));
     }
     let risks = accepted_risks(accept, &context.known()?.knowledge)?;
-    let (Gathered { facts, notes, .. }, findings) = judge_since(context, &run, &risks).await?;
+    let JudgedSince { gathered: Gathered { facts, notes, .. }, findings, .. } =
+        judge_since(context, &run, &risks).await?;
     Ok(Checked {
         to: None,
         findings,

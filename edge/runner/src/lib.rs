@@ -52,7 +52,7 @@ pub use run::abandon::abandon;
 pub use run::runner::{Host, Hosts, Outcome, Runner};
 pub use run::shutdown::shuts_down;
 pub use session::ServerNode;
-pub use since::{changed_since, gather_since, publish_regression_count, regressions_since_run};
+pub use since::{FailedRead, changed_since, gather_since, publish_regression_count, regressions_since_run};
 pub use sites::own_cluster::{add_unwatched, hosts_served_by_cluster};
 pub use stored_copy::{Identities, StoredCopy, Unopened, encryptor, read_recipients};
 pub use vanished::{Compared, compare_objects};

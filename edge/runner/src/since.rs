@@ -6,8 +6,8 @@
 use belay_cluster::Api;
 use belay_engine::{Event, Record, RunState, done_at};
 use belay_facts::{
-    ClusterFacts, Destination, K3sRestarts, NewErrorSince, ShortageSince, Since, Span, UnhealthyObject, Unread,
-    Workload,
+    ClusterFacts, Destination, ErrorCode, K3sRestarts, NewErrorSince, ShortageSince, Since, Span, UnhealthyObject,
+    Unread, Workload,
 };
 use belay_node::{Link, LinkError};
 use belay_plan::{GateName, NodePlan, StepKind};
@@ -32,6 +32,20 @@ mod applications;
 
 /// The timeout for a node to report the state of K3s.
 const NODE_TIMEOUT: Span = Span::seconds(45);
+
+/// A part of the cluster that could not be compared with its state before the run.
+#[derive(Clone, Debug)]
+pub struct FailedRead {
+    /// The part and the cause, such as `workloads:permission-denied`. Acceptances store it, so it must not change.
+    pub id: String,
+    pub why: String,
+}
+
+impl FailedRead {
+    fn new(part: &str, code: ErrorCode, error: impl std::fmt::Display) -> Self {
+        Self { id: format!("{part}:{code}"), why: error.to_string() }
+    }
+}
 
 /// What the journal of a run says about one node.
 struct Earlier {
@@ -108,7 +122,7 @@ pub fn regressions_since_run(run: &RunDir, now: &ClusterFacts, except: &[&str]) 
 }
 
 /// Adds to the facts what has changed in the cluster since this run committed. `nodes` specifies how to reach the run's
-/// nodes, and `server` how to reach the API.
+/// nodes, and `server` how to reach the API. Returns the reads from the API that failed.
 ///
 /// # Errors
 /// If the run cannot be read.
@@ -117,7 +131,7 @@ pub async fn gather_since(
     nodes: &[ServerNode],
     server: &ServerNode,
     gathered: &mut Gathered,
-) -> Result<(), RunError> {
+) -> Result<Vec<FailedRead>, RunError> {
     let earlier = Earlier::read_all(run)?;
     let records = run.records_of_all()?;
     let ended = records.last().map_or(Timestamp::UNIX_EPOCH, |last| last.record.at);
@@ -141,13 +155,13 @@ pub async fn gather_since(
             failed.extend(Box::pin(add_applications(&api, &mut link, &earlier, time_since_run, &mut since)).await);
             add_latencies(&api, server, &earlier, &mut since).await;
         }
-        Err(why) => failed.push(why.to_string()),
+        Err(error) => failed.push(FailedRead::new("api", error.code(), error)),
     }
-    gathered.facts.unread.extend(failed.iter().map(|why| Unread::new(Since::UNREAD, why, None)));
-    gathered.notes.extend(failed);
+    gathered.facts.unread.extend(failed.iter().map(|read| Unread::new(Since::UNREAD, &read.why, None)));
+    gathered.notes.extend(failed.iter().map(|read| read.why.clone()));
     add_nodes(nodes, &earlier, time_since_run, &mut since, &mut gathered.notes).await;
     gathered.facts.since = Some(since);
-    Ok(())
+    Ok(failed)
 }
 
 /// Reports the number of regressions since a run to its nodes, for Prometheus. With `None`, the nodes only refresh

@@ -104,6 +104,16 @@ fn a_finding_that_was_accepted_under_its_earlier_title_stays_accepted() {
 }
 
 #[test]
+fn an_acceptance_with_an_id_does_not_cover_another_id_with_the_same_text() {
+    let mut run = got_worse(upgrade("1.35.4", 1), true);
+    run.aftermath.accepted_ids = vec!["facts-missing/services".into()];
+    run.aftermath.follow_ups.done[0].worse = vec!["Belay could not look: a timeout".into()];
+    run.aftermath.accepted = run.aftermath.follow_ups.done[0].worse.clone();
+    run.aftermath.follow_ups.done[0].worse_ids = vec!["facts-missing/services+pods".into()];
+    assert_eq!(run.worse().count(), 1);
+}
+
+#[test]
 fn an_acceptance_follows_the_rule_and_not_its_title() {
     let mut run = got_worse(upgrade("1.35.4", 1), false);
     run.aftermath.follow_ups.done[0].worse_ids = vec!["belay-since-k3s-restarts".into()];

@@ -7,7 +7,7 @@ use belay_runner::{Clock, RunDir, ServerNode, changed_since};
 
 use crate::context::{Context, today};
 use crate::runs::history::read_history;
-use crate::runs::since::{has_committed, judge_since};
+use crate::runs::since::{JudgedSince, has_committed, judge_since};
 use crate::runs::tending::followed_run;
 
 /// Adds a follow-up to each run whose changed applications have recovered, and that has no scheduled one left. Its release
@@ -48,7 +48,7 @@ fn last_changed(context: &Context, run: &RunDir) -> Vec<UnhealthyObject> {
 pub async fn follow_up(context: &Context, run: &RunDir, after: Span, at: jiff::Timestamp) -> FollowUp {
     let no_accepted_risks = AcceptedRisks { accepted: Vec::new(), today: today() };
     let mut result = FollowUp::new(after, at);
-    let (gathered, findings) = match judge_since(context, run, &no_accepted_risks).await {
+    let JudgedSince { gathered, findings, failed_reads } = match judge_since(context, run, &no_accepted_risks).await {
         Ok(judged) => judged,
         Err(error) => {
             // An acceptance of this failure must not cover one with another cause.
@@ -60,8 +60,15 @@ pub async fn follow_up(context: &Context, run: &RunDir, after: Span, at: jiff::T
     let facts = gathered.facts;
     if facts.cluster.is_none() {
         result.add_regression(ErrorCode::ApiUnavailable, "the API of K3s does not answer".to_owned());
-    } else if let Some(unread) = facts.unread.iter().find(|unread| unread.fact == belay_facts::Since::UNREAD) {
-        result.add_regression(ErrorCode::FactsMissing, format!("Belay could not look: {}", unread.why));
+    } else if let Some(first) = failed_reads.first() {
+        // An acceptance must not cover a later follow-up that fails on other parts of the cluster, or for another cause.
+        let failures: Vec<&str> = failed_reads.iter().map(|read| read.id.as_str()).collect();
+        let id = format!("{}/{}", ErrorCode::FactsMissing, failures.join("+"));
+        let others = match failures.len() {
+            1 => String::new(),
+            count => format!(" ({count} reads failed in all)"),
+        };
+        result.add_regression(id, format!("Belay could not look: {}{others}", first.why));
     }
     let has_read_cluster = result.worse.is_empty();
     result.changed = match &facts.since {

@@ -3,7 +3,7 @@
 use belay_checks::{AcceptedRisks, Finding};
 use belay_engine::{ClusterEnd, EndState, Event};
 use belay_plan::{Goal, Plan};
-use belay_runner::{Gathered, Host, RunDir, ServerNode, gather_since};
+use belay_runner::{FailedRead, Gathered, Host, RunDir, ServerNode, gather_since};
 
 use crate::context::Context;
 use crate::error::Error;
@@ -40,19 +40,22 @@ pub fn has_committed(run: &RunDir) -> bool {
     matches!(run.end(), Ok(Some(ClusterEnd::Whole(EndState::Committed))))
 }
 
-/// Reads what has happened in the cluster since the run, and returns the regressions.
-pub async fn judge_since(
-    context: &Context,
-    run: &RunDir,
-    policy: &AcceptedRisks,
-) -> Result<(Gathered, Vec<Finding>), Error> {
+/// How a cluster differs from its state before a run.
+pub struct JudgedSince {
+    pub gathered: Gathered,
+    pub findings: Vec<Finding>,
+    pub failed_reads: Vec<FailedRead>,
+}
+
+/// Reads what has happened in the cluster since the run, and finds the regressions.
+pub async fn judge_since(context: &Context, run: &RunDir, policy: &AcceptedRisks) -> Result<JudgedSince, Error> {
     let plan = run.plan()?;
 
     let server = ServerNode { name: plan.server.name.clone(), destination: context.server_of(&plan) };
     let mut gathered = gather_facts(server.destination.as_ref()).await?;
-    gather_since(run, &nodes_of(context, &plan), &server, &mut gathered).await?;
+    let failed_reads = gather_since(run, &nodes_of(context, &plan), &server, &mut gathered).await?;
     let findings = judge(&gathered.facts, None, policy, &context.known()?.knowledge)?;
-    Ok((gathered, findings))
+    Ok(JudgedSince { gathered, findings, failed_reads })
 }
 
 /// The nodes of a run, and how Belay reaches them.

@@ -22,6 +22,7 @@ mod crashes;
 mod dead_share;
 mod error_codes;
 mod faults;
+mod follow_ups;
 mod helper;
 mod judged_objects;
 mod kept_data;

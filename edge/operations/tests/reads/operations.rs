@@ -7,6 +7,7 @@ use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
 use belay_facts::{ErrorCode, K3sVersion, Span};
+use belay_operations::approve::{Approve, accept_follow_ups};
 use belay_operations::request::{Checks, Nodes, Reboot, RollbackData, RollbackOptions, Upgrade};
 use belay_operations::{Context, Detail, Ended, Error, Exit, Meter, Mode, Outcome, Prepared, Request, Screen, operate};
 use belay_plan::{Plan, RestartChoice};
@@ -76,6 +77,8 @@ pub enum Operation {
     Request(Request, Mode),
     /// A scheduled run of the policy with this `spec`.
     Policy(String),
+    /// `belay approve RUN`. It exits with 1 if the run has no regression to accept.
+    Accept(String),
 }
 
 /// A cluster, with the state directory of the machine that runs Belay.
@@ -217,6 +220,11 @@ async fn carry_out(operation: &Operation) -> Result<Exit, Error> {
                 Exit::Done
             }
         }),
+        Operation::Accept(run) => {
+            let options =
+                Approve { plan: run.clone(), key: None, until: None, witness: Default::default(), dry_run: false };
+            Ok(accept_follow_ups(&CONTEXT, &options)?.map_or(Exit::No, |_| Exit::Done))
+        }
         Operation::Policy(spec) => {
             fs::create_dir_all("/etc/belay").unwrap();
             let head = "apiVersion: upgrade.belay/v1alpha1\nkind: UpgradePolicy\nmetadata: {name: default}";

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use belay_cluster::{Api, ClusterError};
-use belay_facts::{Since, Span, UnhealthyObject};
+use belay_facts::{ErrorCode, Since, Span, UnhealthyObject};
 use belay_node::Link;
 use belay_posture::compare_services;
 use belay_steps::KnownSite;
 use belay_vitals::{Blame, HealthKind, find_worse_by_release, restarts_since};
 
-use super::{Earlier, health_before, workloads_before};
+use super::{Earlier, FailedRead, health_before, workloads_before};
 use crate::changed::{changed_and_unhealthy, excuse_services, excuse_site};
 use crate::facts::admin_api::open_api;
 use crate::facts::retry::retry;
@@ -67,28 +67,34 @@ async fn find_changed(
     Ok(changed)
 }
 
-/// Adds the state of the applications to `since`. Returns the errors of the reads that failed.
+/// Adds the state of the applications to `since`. Returns the reads that failed.
 pub(super) async fn add_applications(
     api: &Api,
     link: &mut Link,
     earlier: &[Earlier],
     time_since_run: Span,
     since: &mut Since,
-) -> Vec<String> {
-    let (blame, unread) = match read_blame(api, earlier).await {
+) -> Vec<FailedRead> {
+    let (blame, failed_snapshot) = match read_blame(api, earlier).await {
         Ok(blame) => (blame, None),
-        Err(error) => (Blame::default(), Some(error)),
+        Err(error) => (Blame::default(), Some(FailedRead::new("snapshot", error.code(), error))),
     };
     let changed = find_changed(api, link, earlier, &blame).await.map(|changed| since.changed = changed);
     let objects = add_objects(api, earlier, &blame, since).await;
-    let reads = [
-        add_sites(api, link, earlier, &blame, since).await,
-        add_workloads(api, earlier, &blame, since).await,
-        add_services(api, earlier, &blame, since).await,
-        add_pods(api, earlier, &blame, time_since_run, since).await,
+    let routes = add_sites(api, link, earlier, &blame, since).await;
+    let workloads = add_workloads(api, earlier, &blame, since).await;
+    let services = add_services(api, earlier, &blame, since).await;
+    let pods = add_pods(api, earlier, &blame, time_since_run, since).await;
+    let failures = [
+        failed_snapshot,
+        routes.err().map(|error| FailedRead::new("routes", error.code(), error)),
+        workloads.err().map(|error| FailedRead::new("workloads", error.code(), error)),
+        services.err().map(|error| FailedRead::new("services", error.code(), error)),
+        pods.err().map(|error| FailedRead::new("pods", error.code(), error)),
+        changed.err().map(|error| FailedRead::new("changes", ErrorCode::Unknown, error)),
+        objects.err().map(|error| FailedRead::new("objects", ErrorCode::Unknown, error)),
     ];
-    let errors = unread.into_iter().chain(reads.into_iter().filter_map(Result::err));
-    errors.map(|error| error.to_string()).chain(changed.err()).chain(objects.err()).collect()
+    failures.into_iter().flatten().collect()
 }
 
 /// Requests the Ingress routes that responded before the run.
