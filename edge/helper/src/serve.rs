@@ -382,6 +382,7 @@ fn summarize_run(places: &NodePaths, run: &str) -> Result<Reply, Fault> {
         stopped: run.stop_intended,
         started: run.new_started || run.restore_plan.is_some(),
         put_back: run.put_back_plan.is_some(),
+        stood_down: run.stood_down,
         later: run.later,
     })
 }

@@ -3,11 +3,12 @@
 
 use belay_engine::FollowUp;
 use belay_facts::ErrorCode;
-use belay_messages::{Level, Message, Recipient, SentMessages, Topic, deliver, deliver_about};
+use belay_messages::{Level, Message, Recipient, SentMessages, Topic, deliver_about};
 use belay_policy::{PolicyStatus, State};
 use belay_report_model::{count, date_and_time, planned_duration};
 use belay_runner::{Clock, LeftRun, RunDir, lift_leftover_cordons, publish_regression_count, remove_leftover_pods};
 
+use self::problem::{RECIPIENTS_INVALID, TASKS_FAIL};
 use crate::context::Context;
 use crate::error::Error;
 use crate::exit::Exit;
@@ -20,6 +21,8 @@ use crate::runs::since::nodes_of;
 use crate::runs::tending::{Followed, disable_timer_if_idle, followed_run, open_run};
 use crate::unattended::{Watchdog, make_pass, preview_reconciliation};
 use crate::weekly::make_due_drill;
+
+mod problem;
 
 /// What `belay tend` did.
 #[derive(serde::Serialize)]
@@ -88,8 +91,9 @@ async fn follow_up_before_reconciling(context: &Context) -> Option<Tended> {
 
 async fn run_tasks_or_notify(context: &Context) -> Result<Tended, Error> {
     let result = run_tasks(context).await;
-    if let Err(error) = &result {
-        notify_once(context, &reachable_recipients().0, "Scheduled tasks failed on this cluster", error).await;
+    match &result {
+        Ok(_) => TASKS_FAIL.resolve(context),
+        Err(error) => TASKS_FAIL.notify_once(context, &reachable_recipients().0, error).await,
     }
     result
 }
@@ -116,11 +120,13 @@ async fn run_tasks(context: &Context) -> Result<Tended, Error> {
     }
     let (recipients, fault) = reachable_recipients();
     if let Some(fault) = fault {
-        log::warn!("Some recipients cannot be notified: {}", fault.message);
-        notify_once(context, &recipients, "Some recipients cannot be notified", &fault).await;
+        log::warn!("{}: {}", RECIPIENTS_INVALID.summary, fault.message);
+        RECIPIENTS_INVALID.notify_once(context, &recipients, &fault).await;
+    } else {
+        RECIPIENTS_INVALID.resolve(context);
     }
     let open = open_run(context)?;
-    let interrupted = match LeftRun::on_this_node().await {
+    let interrupted = match LeftRun::on_this_node(open.as_ref()).await {
         Some(interrupted) => Some(interrupted),
         None => open.as_ref().and_then(LeftRun::in_directory),
     };
@@ -168,27 +174,6 @@ async fn make_due_follow_up(context: &Context, recipients: &[Recipient]) -> Resu
     Ok(Some(Tended { follow_up: Some(done), ..Tended::saying(text) }))
 }
 
-/// Notifies the reachable recipients, once, of a fault that persists until someone fixes it.
-async fn notify_once(context: &Context, recipients: &[Recipient], what: &str, fault: &Error) {
-    let text = format!("{what}: {}", fault.message);
-    let mut sent = SentMessages::read(context.state.path());
-    if !sent.has(&text) {
-        let (run, state) = (String::new(), String::new());
-        let message = Message {
-            event: "misconfigured",
-            run,
-            state,
-            code: Some(fault.code),
-            text,
-            next: fault.hints.clone(),
-            level: Level::Bad,
-        };
-        if deliver(recipients, &message).await.iter().any(|delivery| delivery.error.is_none()) {
-            sent.remember(&message.text);
-        }
-    }
-}
-
 /// Runs the weekly drill if one is due, and otherwise returns the message `idle`.
 async fn run_drill_if_due(context: &Context, recipients: &[Recipient], idle: &str) -> Result<Tended, Error> {
     let Some(message) = make_due_drill(context).await? else { return Ok(Tended::saying(idle)) };
@@ -218,7 +203,7 @@ async fn notify_of_interrupted_run(
 ) -> Result<Tended, Error> {
     let mut sent = SentMessages::read(context.state.path());
     let mut exit = Exit::Done;
-    if !recipients.is_empty() && !sent.has(&interrupted.says) {
+    if !recipients.is_empty() && !sent.has(&interrupted.id) {
         let message = Message {
             event: if interrupted.alone { "alone" } else { "left" },
             run: interrupted.run,
@@ -230,7 +215,7 @@ async fn notify_of_interrupted_run(
         };
         let deliveries = deliver_about(context.state.path(), Topic::Run, recipients, &message).await;
         if deliveries.iter().any(|delivery| delivery.error.is_none()) {
-            sent.remember(&interrupted.says);
+            sent.remember(&interrupted.id);
         } else {
             exit = Exit::No;
         }

@@ -88,6 +88,9 @@ pub enum Reply {
         /// Whether `put-back` was decided on. If so, the rollback copy may already have replaced the data.
         #[serde(default)]
         put_back: bool,
+        /// Whether the run needs manual intervention, so that the watchdog no longer acts.
+        #[serde(default)]
+        stood_down: bool,
         /// Set if a later version did something in this run that the helper does not know.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         later: Option<LaterVersion>,

@@ -68,11 +68,12 @@ async fn notify(state: &StateDir, progress: Progress, next: &str) -> PolicyStatu
         level: Level::Bad,
     };
     let mut sent = SentMessages::read(state.path());
-    if !sent.has(&message.text) {
+    let id = format!("stalled/{}", progress.at);
+    if !sent.has(&id) {
         let deliveries = deliver_about(state.path(), Topic::Policy, &reachable_recipients().0, &message).await;
         show_failures(&deliveries);
         if deliveries.iter().any(|delivery| delivery.error.is_none()) {
-            sent.remember(&message.text);
+            sent.remember(&id);
         }
     }
     PolicyStatus { next: message.next, ..PolicyStatus::new(State::NeedsHuman, says) }

@@ -154,6 +154,7 @@ fn answer_question(dir: &Path, request: &Request) -> Reply {
             stopped: false,
             started: false,
             put_back: dir.join(PUT_BACK).exists(),
+            stood_down: false,
             later: None,
         },
         Request::Renew { .. } => Reply::Noted,
