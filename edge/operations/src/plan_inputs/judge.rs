@@ -214,6 +214,27 @@ mod tests {
     }
 
     #[test]
+    fn the_code_of_an_unknown_blocker_says_whether_a_retry_can_help() {
+        let base = include_str!("../../../../core/checks/fixtures/base.json");
+        let mut facts = serde_json::from_str::<serde_json::Value>(base).unwrap()["facts"].take();
+        facts["cluster"] = serde_json::Value::Null;
+        let mut facts = Facts::from_json(&facts.to_string()).unwrap();
+        facts.unread.push(Unread::new("cluster", "it could not be read", None));
+        let knowledge = Knowledge::embedded().unwrap();
+        let accepted = AcceptedRisks { accepted: Vec::new(), today: today() };
+        let mut found = judge(&facts, "v1.36.3+k3s1".parse().ok(), &accepted, &knowledge).unwrap();
+        found.retain(|finding| finding.verdict == belay_checks::Verdict::Unknown);
+        let code = |found: &[Finding], facts: &Facts| {
+            blocked_error(Operation::Upgrade, found.to_vec(), Vec::new(), facts, &knowledge).code
+        };
+        assert_eq!(code(&found, &facts), ErrorCode::FactsMissing);
+        facts.nodes[0].helper.uid = 1000;
+        assert_eq!(code(&found, &facts), ErrorCode::PermissionDenied);
+        found.iter_mut().for_each(|finding| finding.missing.clear());
+        assert_eq!(code(&found, &facts), ErrorCode::Blocked, "a rule that cannot be evaluated lacks no fact");
+    }
+
+    #[test]
     fn the_hint_offers_to_accept_only_acceptable_findings() {
         let knowledge = Knowledge::embedded().unwrap();
         let base = include_str!("../../../../core/checks/fixtures/base.json");

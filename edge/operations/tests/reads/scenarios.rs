@@ -55,7 +55,7 @@ fn with_unhealthy_member(world: &World) -> World {
     world.clone().with(|cluster| cluster.node("n3").is_etcd_unhealthy = true)
 }
 
-fn with_helm_at_work(world: &World) -> World {
+pub fn with_helm_at_work(world: &World) -> World {
     let chart = json!({
         "apiVersion": "helm.cattle.io/v1", "kind": "HelmChart", "metadata": { "namespace": "shop", "name": "shop" },
         "spec": { "chart": "shop" },

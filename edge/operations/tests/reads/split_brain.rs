@@ -1,5 +1,6 @@
 //! A restore of some servers must not start a second cluster beside the others.
 
+use belay_facts::ErrorCode;
 use belay_operations::Exit;
 
 use crate::cluster::Cluster;
@@ -31,7 +32,9 @@ fn an_unreadable_inventory_entry_does_not_hide_a_live_majority() {
         assert_refused(&world.run(&restore), "n2, n3 would keep running as the old cluster");
         // Their ports are silent, but the inventory may lead to them by another route.
         let lost = world.with(|cluster| ["n2", "n3"].into_iter().for_each(|name| cluster.lose(name)));
-        assert_refused(&lost.run(&restore), "{{ admin }}");
+        let ending = lost.run(&restore);
+        assert_refused(&ending, "{{ admin }}");
+        assert_eq!(ending.error.unwrap().code, ErrorCode::PreconditionFailed, "a retry would not fix the inventory");
     });
 }
 
