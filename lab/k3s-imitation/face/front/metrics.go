@@ -2,6 +2,7 @@ package front
 
 import (
 	"bytes"
+	"compress/gzip"
 	"crypto/tls"
 	"io"
 	"net/http"
@@ -26,6 +27,9 @@ func (k *kept) Write(b []byte) (int, error) { return k.body.Write(b) }
 // metrics answers with the lists of all components, because K3s has them in one
 // process with one list. Whoever may not read that of the API server gets none.
 func (f *Front) metrics(w http.ResponseWriter, r *http.Request) {
+	// Only uncompressed lists can be joined.
+	wantsGzip := strings.Contains(r.Header.Get("Accept-Encoding"), "gzip")
+	r.Header.Set("Accept-Encoding", "identity")
 	own := &kept{header: http.Header{}, status: http.StatusOK}
 	f.proxy(own, r)
 	texts := []string{own.body.String()}
@@ -39,8 +43,15 @@ func (f *Front) metrics(w http.ResponseWriter, r *http.Request) {
 			w.Header()[name] = values
 		}
 	}
+	var body io.Writer = w
+	if wantsGzip {
+		w.Header().Set("Content-Encoding", "gzip")
+		compressed := gzip.NewWriter(w)
+		defer compressed.Close()
+		body = compressed
+	}
 	w.WriteHeader(own.status)
-	_, _ = io.WriteString(w, join(texts))
+	_, _ = io.WriteString(body, join(texts))
 }
 
 // list reads the metrics of one component; none while it does not answer.
