@@ -69,6 +69,7 @@ pub(crate) fn shared_variables(facts: &Facts, edge: &VersionChange, knowledge: &
     };
     let rehearsed = edge.to.as_ref().and_then(|to| facts.rehearsal_of(to));
     let failed_upgrades: Vec<_> = facts.failed_upgrades.iter().filter(|it| Some(&it.to) == edge.to.as_ref()).collect();
+    let has_read_runs = facts.unread.iter().all(|unread| unread.fact != "failed_upgrades");
     // `json!` would copy each of these.
     let variables = [
         ("cluster", without_unread_facts(cluster, "cluster", &facts.unread)),
@@ -79,7 +80,7 @@ pub(crate) fn shared_variables(facts: &Facts, edge: &VersionChange, knowledge: &
         ("objects", inventory),
         ("denied", json!([])),
         ("only_api", json!(facts.api.is_some())),
-        ("failed_upgrades", json!(failed_upgrades)),
+        ("failed_upgrades", json!(has_read_runs.then_some(failed_upgrades))),
         ("manifests", json!(facts.manifests)),
         ("since", json!(facts.since)),
         ("rehearsed", json!(rehearsed.as_slice())),

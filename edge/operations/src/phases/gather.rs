@@ -54,7 +54,7 @@ pub async fn gather_upgrade(
     // The upgrade path depends only on the server, so it can be refused without logging in to other nodes.
     let path = choose_path(context, request, &server.facts, target).await?;
     add_rehearsals(&context.state, &mut server.facts)?;
-    add_failed_upgrades(&context.state, &mut server.facts)?;
+    add_failed_upgrades(&context.state, &mut server.facts);
     add_measured_start(context, &mut server.facts);
     let cluster = GatheredFacts::with_other_nodes(server, &options.nodes, context.node()).await?;
     let canaries = find_canaries(context, &request.canaries, &cluster.participants()).await?;

@@ -52,7 +52,7 @@ pub async fn gather_check(context: &Context, request: &Check, resolved: &Resolve
     }
     if matches!(resolved.source, FactSource::Node(_) | FactSource::OnlyManifests) {
         add_rehearsals(&context.state, &mut cluster.facts)?;
-        add_failed_upgrades(&context.state, &mut cluster.facts)?;
+        add_failed_upgrades(&context.state, &mut cluster.facts);
     }
     // Save the facts now as well, in case a node that the user named does not answer.
     save_facts(request, &cluster.facts)?;
