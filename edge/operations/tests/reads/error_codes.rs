@@ -42,10 +42,7 @@ fn an_unreachable_node_is_retryable_and_a_blocker_is_not() {
 fn a_wait_for_helm_or_for_the_quorum_ends_as_a_timeout() {
     in_sandbox(|| {
         let busy = with_helm_at_work(&World::new(Cluster::of_servers(1)));
-        let waiting = busy.run_with(&upgrade(), None, Duration::from_secs(60)).world.cluster.reads.seen;
-        let read = waiting.into_iter().rfind(|read| read.name.ends_with("/helmcharts")).unwrap();
-        let no_answer = Fault { read, failure: Failure::Error, is_persistent: true };
-        assert_code(&busy.run_with(&upgrade(), Some(no_answer), A_DAY), "report", ErrorCode::TimedOut);
+        assert_code(&busy.run_with(&upgrade(), None, A_DAY), "report", ErrorCode::TimedOut);
 
         let fails: Change = |cluster| cluster.node("n3").is_etcd_unhealthy = true;
         let unhealthy = World::new(Cluster::of_servers(3)).with(|it| it.neighbour.script.push(("n3.stage", fails)));
