@@ -3,6 +3,8 @@ package node
 import (
 	"os"
 	"path/filepath"
+	"runtime"
+	"testing"
 )
 
 // fewWakeUps saves an idle server a third of its processor time: its programs wake no second processor, and their timers fire together.
@@ -11,9 +13,11 @@ DefaultEnvironment=GOMAXPROCS=1
 TimerSlackNSec=2ms
 `
 
-// spareProcessors is for `./dev test --all` and the shares, where about ten nodes share two processors.
+// spareProcessors is for `./dev test --all` and the shares, where about ten nodes share two processors. On a machine
+// that small, every test needs it: three servers alone can saturate the CPUs, and then lose their leader elections.
 func (n *Node) spareProcessors() error {
-	if os.Getenv("BELAY_LAB_SAMPLE") == "" {
+	isSmallTestMachine := testing.Testing() && runtime.NumCPU() <= 2
+	if os.Getenv("BELAY_LAB_SAMPLE") == "" && !isSmallTestMachine {
 		return nil
 	}
 	dir := filepath.Join(n.upper(), "etc/systemd/system.conf.d")

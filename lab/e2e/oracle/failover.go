@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -23,6 +24,9 @@ const (
 	tryLimit = 2 * time.Second
 	// between is its pause when all of them failed.
 	between = 50 * time.Millisecond
+	// maxPending limits the requests that wait for an answer. Each retry costs the server a TLS handshake, so without a limit
+	// one slow moment becomes an overload from which the servers cannot recover.
+	maxPending = 8
 )
 
 // Served is what a client with several servers was told.
@@ -50,6 +54,7 @@ type Failover struct {
 	clients []*http.Client
 	cancel  context.CancelFunc
 	asking  sync.WaitGroup
+	pending atomic.Int32
 
 	mu     sync.Mutex
 	first  int // the server that answered last
@@ -65,7 +70,7 @@ func StartFailover(ctx context.Context, servers []*Cluster) (*Failover, error) {
 		if err != nil {
 			return nil, err
 		}
-		client.Transport.(*http.Transport).MaxIdleConnsPerHost = 20
+		client.Transport.(*http.Transport).MaxIdleConnsPerHost = maxPending
 		f.hosts, f.clients = append(f.hosts, server.config.Host), append(f.clients, client)
 	}
 	ctx, f.cancel = context.WithCancel(ctx)
@@ -77,7 +82,7 @@ func StartFailover(ctx context.Context, servers []*Cluster) (*Failover, error) {
 			case <-ctx.Done():
 				return
 			case <-tick.C:
-				f.asking.Go(func() { f.request(number) })
+				f.start(number)
 				if number == quickRequests && servers[0].SharesProcessors {
 					tick.Reset(slowInterval)
 				}
@@ -85,6 +90,18 @@ func StartFailover(ctx context.Context, servers []*Cluster) (*Failover, error) {
 		}
 	})
 	return f, nil
+}
+
+// start sends a request in the background, unless too many are pending. An outage still fails those that are.
+func (f *Failover) start(number int) {
+	if f.pending.Load() >= maxPending {
+		return
+	}
+	f.pending.Add(1)
+	f.asking.Go(func() {
+		defer f.pending.Add(-1)
+		f.request(number)
+	})
 }
 
 const steadyWrites = "/api/v1/namespaces/default/configmaps"
