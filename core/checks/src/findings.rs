@@ -3,3 +3,4 @@
 pub(crate) mod accepted;
 pub(crate) mod error;
 pub(crate) mod finding;
+pub(crate) mod subject;

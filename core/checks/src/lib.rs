@@ -33,6 +33,7 @@ pub use config::patch::{PatchError, config_patch};
 pub use findings::accepted::{Acceptance, AcceptedRisks};
 pub use findings::error::KnowledgeError;
 pub use findings::finding::{Finding, Severity, Verdict, blocked_only_by_missing_facts, blocks, reaches_limit, worst};
+pub use findings::subject::Subject;
 pub use knowledge::age::{Age, Aged};
 pub use knowledge::bundle::Bundle;
 pub use knowledge::clash::Clash;

@@ -75,6 +75,9 @@ pub struct UnreadFile {
     /// 1-based; 0 if the whole file could not be read.
     pub line: u32,
     pub why: String,
+    /// The file was read, but a template computes the API at this line.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub template: bool,
 }
 
 impl ManifestFolder {

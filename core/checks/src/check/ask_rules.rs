@@ -9,9 +9,10 @@ use crate::findings::accepted::AcceptedRisks;
 use crate::findings::finding::{Finding, Verdict, sort};
 use crate::knowledge::known::Knowledge;
 use crate::knowledge::retired::ADVISORY_OPENED;
+use crate::rules::evidence::EvidenceItems;
 use crate::rules::predicate::Answer;
 use crate::rules::rule::{Operation, Rule, Scope};
-use crate::rules::situation::{Situation, value_in_words};
+use crate::rules::situation::Situation;
 
 /// The running version and the target. Without a target, `check` evaluates only the rules that need none.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -150,10 +151,12 @@ fn evaluate_rule(
         (Some(_), None) => unread::how_to_find_out(&missing).to_owned(),
     };
     // Evidence states what is wrong, which is not known if a fact is missing.
-    let evidence_value = match &rule.evidence {
-        Some(evidence) if verdict == Verdict::Yes => evidence.value(situation),
-        _ => None,
+    let EvidenceItems { texts, mut subjects } = match &rule.evidence {
+        Some(evidence) if verdict == Verdict::Yes => evidence.evaluate(situation),
+        _ => EvidenceItems::default(),
     };
+    // In other rules, an absolute path is a file on a node.
+    subjects.retain(|it| rule.needs_manifests || it.has_relative_path());
     let accepted = if rule.acceptable { policy.acceptance(&rule.id).cloned() } else { None };
     Some(Finding {
         rule: rule.id.clone(),
@@ -163,10 +166,11 @@ fn evaluate_rule(
         node: node.cloned(),
         means: rule.means.fill(situation),
         fix,
-        evidence: reason.into_iter().chain(evidence_value.iter().flat_map(value_in_words)).collect(),
+        evidence: reason.into_iter().chain(texts).collect(),
         cases: rule.cases.clone(),
         sources: rule.sources.clone(),
         accepted,
         missing,
+        subjects,
     })
 }

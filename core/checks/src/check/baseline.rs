@@ -3,11 +3,11 @@ use std::collections::BTreeSet;
 use belay_facts::Facts;
 use serde::{Deserialize, Serialize};
 
-use self::subject::Repository;
+use self::entries::entries_of;
 use crate::findings::finding::{Finding, Verdict};
 
 mod earlier;
-mod subject;
+mod entries;
 
 /// The format that this build writes and reads.
 const FORMAT: &str = "baseline/v1";
@@ -29,15 +29,20 @@ struct KnownFinding {
     rule: String,
     node: Option<String>,
     verdict: Verdict,
-    /// The objects and files in repositories that the finding is about.
+    /// The objects and files that the finding is about. Absent if the check had no manifests, or if an earlier version wrote it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    subjects: Option<BTreeSet<String>>,
+    /// What earlier versions wrote instead of `subjects`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     files: BTreeSet<String>,
 }
 
 impl KnownFinding {
-    fn covers_files_of(&self, finding: &Finding, repository: &Repository<'_>) -> bool {
-        repository.ids_of(finding).is_subset(&self.files)
-            || repository.subjects_of(finding).all(|subject| earlier::is_listed(&subject, &self.files))
+    fn covers_subjects_of(&self, finding: &Finding, facts: &Facts) -> bool {
+        match &self.subjects {
+            Some(known) => entries_of(finding, facts.manifests.as_deref().unwrap_or_default()).is_subset(known),
+            None => earlier::covers(&self.files, finding),
+        }
     }
 }
 
@@ -54,12 +59,13 @@ impl Baseline {
     /// Makes a baseline of the findings in these facts, and keeps their order.
     #[must_use]
     pub fn from_findings(findings: &[Finding], facts: &Facts) -> Self {
-        let repository = Repository::in_facts(facts);
+        let folders = facts.manifests.as_deref().unwrap_or_default();
         let known = |finding: &Finding| KnownFinding {
             rule: finding.rule.clone(),
             node: finding.node.clone(),
             verdict: finding.verdict,
-            files: repository.ids_of(finding),
+            subjects: (facts.manifests.is_some() || !finding.subjects.is_empty()).then(|| entries_of(finding, folders)),
+            files: BTreeSet::new(),
         };
         Self { belay: FORMAT.to_owned(), findings: findings.iter().map(known).collect() }
     }
@@ -84,7 +90,7 @@ impl Baseline {
             known.rule == finding.rule
                 && known.node == finding.node
                 && known.verdict == finding.verdict
-                && known.covers_files_of(finding, &Repository::in_facts(facts))
+                && known.covers_subjects_of(finding, facts)
         };
         self.findings.iter().any(same)
     }

@@ -3,6 +3,7 @@ use std::cmp::Reverse;
 use serde::{Deserialize, Serialize};
 
 use crate::findings::accepted::Acceptance;
+use crate::findings::subject::Subject;
 
 /// The result of one rule for a node, for the cluster, or for the change between two versions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +28,9 @@ pub struct Finding {
     /// a finding with an unknown field.
     #[serde(skip)]
     pub missing: Vec<String>,
+    /// What the evidence is about in folders of manifests. Like `missing`, these are not stored.
+    #[serde(skip)]
+    pub subjects: Vec<Subject>,
 }
 
 /// Whether this fact comes from Belay's release tables, and not from the cluster.

@@ -3,8 +3,9 @@ use std::sync::OnceLock;
 use cel::Value;
 
 use crate::findings::error::KnowledgeError;
+use crate::findings::subject::Subject;
 use crate::rules::predicate::Predicate;
-use crate::rules::situation::Situation;
+use crate::rules::situation::{Situation, value_in_words};
 
 /// The CEL expression that selects the facts behind a finding.
 ///
@@ -33,9 +34,36 @@ impl Evidence {
         self.compiled.get()?.as_ref()
     }
 
-    /// Evaluates the expression. Returns `None` if it needs a fact that is missing.
-    pub(crate) fn value(&self, situation: &Situation<'_>) -> Option<Value> {
+    /// Evaluates the expression. The result is empty if it needs a fact that is missing.
+    pub(crate) fn evaluate(&self, situation: &Situation<'_>) -> EvidenceItems {
         let compiled = self.compiled.get_or_init(|| Predicate::compile("", &self.source).ok());
-        compiled.as_ref()?.value(situation).ok()
+        let mut items = EvidenceItems::default();
+        if let Some(Ok(value)) = compiled.as_ref().map(|expression| expression.value(situation)) {
+            items.add(&value);
+        }
+        items
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct EvidenceItems {
+    pub texts: Vec<String>,
+    pub subjects: Vec<Subject>,
+}
+
+impl EvidenceItems {
+    fn add(&mut self, value: &Value) {
+        if let Value::List(elements) = value {
+            elements.iter().for_each(|element| self.add(element));
+        } else if let Value::Map(_) = value
+            && let Ok(Ok(subject)) = value.json().map(serde_json::from_value::<Subject>)
+        {
+            self.texts.push(subject.seen.clone());
+            self.subjects.push(subject);
+        } else {
+            let texts = value_in_words(value);
+            self.subjects.extend(texts.iter().filter_map(|text| Subject::from_text(text)));
+            self.texts.extend(texts);
+        }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use belay_facts::{Facts, FolderChart, K3sVersion, ManifestFolder, ReleaseChart};
 use serde::Serialize;
 
+use crate::findings::subject::Subject;
 use crate::knowledge::known::Knowledge;
 use crate::software::installed::{InstalledAddOn, InstalledSoftware, recognise};
 use crate::software::kube_version::KubeVersionRange;
@@ -24,13 +25,22 @@ pub(crate) struct Comparison {
     /// Helm releases whose chart supports the running version but not one of the hops.
     refusing: Vec<Refusing>,
     unjudged: Vec<String>,
-    /// Charts in manifest folders that do not support one of the hops.
+    in_folders: InFolders,
+    /// These three have the texts of `in_folders`. Rules of installed bundles may use them.
     folder_refusing: Vec<String>,
-    /// Like `outdated`, for the images in those folders.
     folder_outdated: Vec<String>,
     folder_unjudged: Vec<String>,
     /// Pinned images that a chart of the target refuses.
     refused_images: Vec<String>,
+}
+
+/// The results for folders of manifests.
+#[derive(Default, Serialize)]
+struct InFolders {
+    /// Charts that do not support one of the hops.
+    refusing: Vec<Subject>,
+    outdated: Vec<Subject>,
+    unjudged: Vec<Subject>,
 }
 
 #[derive(Serialize)]
@@ -65,6 +75,10 @@ impl Comparison {
             found.add_folder(folder, from, &hops);
             found.add_folder_images(folder, from.minor, to.minor, knowledge);
         }
+        let texts = |subjects: &[Subject]| subjects.iter().map(|it| it.seen.clone()).collect();
+        found.folder_refusing = texts(&found.in_folders.refusing);
+        found.folder_outdated = texts(&found.in_folders.outdated);
+        found.folder_unjudged = texts(&found.in_folders.unjudged);
         let (Some(cluster), Some(software)) = (&facts.cluster, InstalledSoftware::of(facts, knowledge)) else {
             return found;
         };
@@ -105,8 +119,10 @@ impl Comparison {
         for add_on in add_ons {
             let result = AddOnResult::of(&add_on, from.min(to.saturating_sub(1)), to, knowledge);
             let with_workload = |text: String| format!("{text} ({})", add_on.workload);
-            self.folder_outdated.extend(result.outdated.map(with_workload));
-            self.folder_unjudged.extend(result.untested.map(with_workload).into_iter().chain(result.unjudged));
+            let id = add_on.version.map_or_else(|| add_on.id.clone(), |version| format!("{} {version}", add_on.id));
+            let subject = |seen| Subject { seen, file: Subject::ANY_FILE.to_owned(), id: id.clone() };
+            self.in_folders.outdated.extend(result.outdated.map(with_workload).map(subject));
+            self.in_folders.unjudged.extend(result.untested.map(with_workload).or(result.unjudged).map(subject));
         }
     }
 
@@ -134,22 +150,27 @@ impl Comparison {
 
     fn add_folder(&mut self, folder: &ManifestFolder, from: &K3sVersion, hops: &BTreeSet<&K3sVersion>) {
         for FolderChart { file, line, name, kube_version } in &folder.charts {
-            let seen =
-                |what: &str| format!("chart {name} has kubeVersion \"{kube_version}\", which {what} ({file}:{line})");
+            let subject = |what: &str| Subject {
+                seen: format!("chart {name} has kubeVersion \"{kube_version}\", which {what} ({file}:{line})"),
+                file: file.clone(),
+                id: format!("chart {name} has kubeVersion \"{kube_version}\""),
+            };
             // A chart that needs a newer version than the running one is meant for the time after the last hop.
             let refused = |range: KubeVersionRange| match range.admits(from) {
                 true => hops.iter().find(|hop| !range.admits(hop)),
                 false => hops.last().filter(|last| !range.admits(last)),
             };
             match KubeVersionRange::parse(kube_version).map(refused) {
-                Some(Some(hop)) => self.folder_refusing.push(seen(&format!("excludes {hop}"))),
+                Some(Some(hop)) => self.in_folders.refusing.push(subject(&format!("excludes {hop}"))),
                 Some(None) => {}
-                None => self.folder_unjudged.push(seen("Belay cannot parse")),
+                None => self.in_folders.unjudged.push(subject("Belay cannot parse")),
             }
         }
-        let references = folder.chart_references.iter();
-        self.folder_unjudged
-            .extend(references.map(|it| format!("{} only names a chart ({}:{})", it.name, it.file, it.line)));
+        self.in_folders.unjudged.extend(folder.chart_references.iter().map(|it| Subject {
+            seen: format!("{} only names a chart ({}:{})", it.name, it.file, it.line),
+            file: it.file.clone(),
+            id: it.name.clone(),
+        }));
     }
 }
 

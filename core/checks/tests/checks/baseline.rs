@@ -1,5 +1,5 @@
-use belay_checks::{Baseline, Verdict};
-use serde_json::json;
+use belay_checks::{Baseline, Finding, Verdict};
+use serde_json::{Value, json};
 
 use crate::fixture::Fixture;
 
@@ -21,18 +21,121 @@ fn a_baseline_knows_only_the_findings_from_which_it_was_written() {
     assert!(!baseline.knows(&worse, facts), "an unknown finding is new once it is certain");
 }
 
+/// Each rule about folders, with a part of its red fixture, and a value for it that makes another problem in the same place.
+const OTHER_PROBLEMS: [(&str, &str, &str); 8] = [
+    ("api-gone", "/apis/0/places/0/name", "shop/web2"),
+    ("api-deprecated", "/apis/0/places/0/name", "other"),
+    ("template-api-gone", "/apis/0/places/0/name", "other"),
+    ("traefik-v2", "/apis/0/kind", "Middleware"),
+    ("chart-excludes-target", "/charts/0/kube_version", "< 1.36.0-0"),
+    ("chart-unjudged", "/chart_references/0/name", "HelmRelease shop/web2"),
+    ("software-outdated", "/images/0/tag", "v1.17.1"),
+    ("unread", "/unread/0/file", "deploy/other.yaml"),
+];
+
+/// Today's baseline of the finding, and the one that released versions wrote.
+fn baselines_of(finding: &Finding, fixture: &Fixture) -> [Baseline; 2] {
+    let files: Vec<&str> = finding.evidence.iter().filter_map(|it| Some(it.rsplit_once(':')?.0)).collect();
+    let entry = json!({ "rule": finding.rule, "node": null, "verdict": "yes", "files": files });
+    let today = json!(Baseline::from_findings(std::slice::from_ref(finding), &fixture.facts()));
+    [today, json!({ "belay": "baseline/v1", "findings": [entry] })]
+        .map(|it| Baseline::from_json(&it.to_string()).unwrap())
+}
+
+#[test]
+fn another_problem_in_the_same_place_is_new() {
+    for (name, pointer, other) in OTHER_PROBLEMS {
+        let rule = format!("belay-folder-{name}");
+        let mut fixture = Fixture::of(&format!("fixtures/folder-{name}-red.json"));
+        let finding = fixture.finding(&rule).unwrap();
+        let baselines = baselines_of(&finding, &fixture);
+        assert!(baselines.iter().all(|it| it.knows(&finding, &fixture.facts())), "{finding:?}");
+        *fixture.facts["manifests"][0].pointer_mut(pointer).unwrap() = json!(other);
+        let finding = fixture.finding(&rule).unwrap();
+        assert_eq!(baselines.map(|it| it.knows(&finding, &fixture.facts())), [false, false], "{finding:?}");
+    }
+}
+
 #[test]
 fn evidence_from_a_repository_may_be_reworded() {
-    for rule in ["folder-api-gone", "folder-unread", "folder-chart-excludes-target", "folder-software-outdated"] {
-        let fixture = Fixture::of(&format!("fixtures/{rule}-red.json"));
-        let (mut found, facts) = (fixture.check(), fixture.facts());
-        let baseline = Baseline::from_findings(&found, &facts);
-        let finding = found.iter_mut().find(|finding| finding.rule == format!("belay-{rule}")).unwrap();
-        finding.evidence.iter_mut().for_each(|evidence| evidence.insert_str(0, "In other words: "));
-        assert!(baseline.knows(finding, &facts), "{finding:?}");
-        finding.evidence.push("the same (another.yaml:1)".to_owned());
-        assert!(!baseline.knows(finding, &facts), "{finding:?}");
+    for (name, ..) in OTHER_PROBLEMS {
+        let fixture = Fixture::of(&format!("fixtures/folder-{name}-red.json"));
+        let mut finding = fixture.finding(&format!("belay-folder-{name}")).unwrap();
+        let baselines = baselines_of(&finding, &fixture);
+        assert_eq!(finding.subjects.len(), finding.evidence.len(), "{finding:?}");
+        for text in finding.evidence.iter_mut().chain(finding.subjects.iter_mut().map(|it| &mut it.seen)) {
+            text.insert_str(0, "In other words: ");
+        }
+        let [today, released] = baselines.map(|it| it.knows(&finding, &fixture.facts()));
+        let is_unreleased_rule = ["traefik-v2", "software-outdated"].contains(&name);
+        assert!(today && (released || is_unreleased_rule), "{finding:?}");
     }
+}
+
+#[test]
+fn another_unreadable_part_or_file_is_new() {
+    let unread = |places: &[(&str, u32)]| {
+        let unread =
+            places.iter().map(|(file, line)| json!({ "file": file, "line": line, "why": format!("error {line}") }));
+        let fixture = Fixture::patched(json!({ "manifests": { "dir": "/job", "unread": Vec::from_iter(unread) } }));
+        (fixture.finding("belay-folder-unread").unwrap(), fixture)
+    };
+    let knows = |known, added| {
+        let (finding, fixture) = unread(&[known]);
+        let (later, later_fixture) = unread(&[known, added]);
+        baselines_of(&finding, &fixture).map(|it| it.knows(&later, &later_fixture.facts()))
+    };
+    assert_eq!(knows(("a.yaml", 3), ("a.yaml", 9)), [false, false]);
+    // Released versions stored neither of these, so their baselines cannot tell what is new.
+    assert_eq!(knows(("a.yaml", 0), ("b.yaml", 0)), [false, true]);
+    assert_eq!(knows(("/job/a.yaml", 0), ("/job/b.yaml", 3)), [false, true]);
+}
+
+/// Whether the baselines of a red fixture after the first change still know its finding after the second.
+fn known_after(name: &str, first: impl Fn(&mut Value), second: impl Fn(&mut Value)) -> [bool; 2] {
+    let rule = format!("belay-folder-{name}");
+    let mut fixture = Fixture::of(&format!("fixtures/folder-{name}-red.json"));
+    first(&mut fixture.facts["manifests"]);
+    let baselines = baselines_of(&fixture.finding(&rule).unwrap(), &fixture);
+    second(&mut fixture.facts["manifests"]);
+    baselines.map(|it| it.knows(&fixture.finding(&rule).unwrap(), &fixture.facts()))
+}
+
+#[test]
+fn a_known_template_that_is_no_longer_yaml_is_new() {
+    let computed =
+        json!([{ "file": "a.yaml", "line": 1, "why": "the template computes which API it uses", "template": true }]);
+    let broken = json!([{ "file": "a.yaml", "line": 1, "why": "it is not YAML" }]);
+    assert_eq!(
+        known_after("unread", |it| it[0]["unread"] = computed.clone(), |it| it[0]["unread"] = broken.clone()),
+        [false, false]
+    );
+}
+
+#[test]
+fn a_known_add_on_stays_known_if_another_file_becomes_its_example() {
+    assert!(known_after("software-outdated", |_| {}, |it| it[0]["images"][0]["workload"] = json!("z.yaml:1"))[0]);
+}
+
+#[test]
+fn an_object_beyond_those_that_the_facts_name_is_new() {
+    let count = |count| move |it: &mut Value| it[0]["apis"][0]["count"] = json!(count);
+    assert!(known_after("api-gone", count(600), count(600))[0]);
+    assert!(!known_after("api-gone", count(600), count(601))[0]);
+}
+
+#[test]
+fn the_same_path_in_another_absolute_folder_is_new() {
+    let problem_in = |dir: &'static str, other: &'static str| {
+        move |it: &mut Value| {
+            it[0]["dir"] = json!(dir);
+            it[0]["apis"][0]["places"][0]["file"] = json!(format!("{dir}/web.yaml"));
+            *it = json!([it[0], { "dir": other, "files": 0, "objects": 0, "apis": [], "unread": [] }]);
+        }
+    };
+    let staging = problem_in("/job-1/staging", "/job-1/prod");
+    assert!(known_after("api-gone", staging, problem_in("/job-2/staging", "/job-2/prod"))[0]);
+    assert!(!known_after("api-gone", staging, problem_in("/job-2/prod", "/job-2/staging"))[0]);
 }
 
 #[test]

@@ -172,8 +172,9 @@ fn the_worst_comes_first_and_the_order_never_changes() {
     );
     let bytes = serde_json::to_string(&findings).unwrap();
     assert_eq!(serde_json::to_string(&fixture.check()).unwrap(), bytes);
-    // `missing` is not stored, because released versions refuse a finding with unknown fields.
-    let stored: Vec<Finding> = findings.into_iter().map(|it| Finding { missing: Vec::new(), ..it }).collect();
+    // `missing` and `subjects` are not stored, because released versions refuse a finding with unknown fields.
+    let stored: Vec<Finding> =
+        findings.into_iter().map(|it| Finding { missing: Vec::new(), subjects: Vec::new(), ..it }).collect();
     assert_eq!(serde_json::from_str::<Vec<Finding>>(&bytes).unwrap(), stored);
 }
 

@@ -312,6 +312,7 @@ fn a_finding_blocks_the_plan_also_if_it_is_only_possible() {
             sources: Vec::new(),
             accepted: None,
             missing: Vec::new(),
+            subjects: Vec::new(),
         };
         let refusal = plan(&facts(), std::slice::from_ref(&finding), &request()).unwrap_err();
         assert!(matches!(refusal, Refusal::Blocked(_)));

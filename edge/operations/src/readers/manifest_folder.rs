@@ -187,7 +187,7 @@ impl Reading {
                 let read = Templated::read(&yaml);
                 self.add_objects(relative, read.objects, true);
                 for line in read.computed {
-                    self.add_unread(relative, line, "the template computes which API it uses".to_owned());
+                    self.add_computed_api(relative, line);
                 }
             }
         }
@@ -267,7 +267,7 @@ impl Reading {
             let Written { line, api_version, kind, name, .. } = object;
             // The version or the kind contains a template action.
             if api_version.contains("{{") || kind.contains("{{") {
-                self.add_unread(relative, line, "the template computes which API it uses".to_owned());
+                self.add_computed_api(relative, line);
                 continue;
             }
             let (count, places) = self.apis.entry((api_version, kind)).or_default();
@@ -307,10 +307,18 @@ impl Reading {
     }
 
     fn add_unread(&mut self, relative: &Path, line: u32, why: String) {
-        let file = self.shown_path(relative);
+        self.push_unread(UnreadFile { file: self.shown_path(relative), line, why, template: false });
+    }
+
+    fn add_computed_api(&mut self, relative: &Path, line: u32) {
+        let why = "the template computes which API it uses".to_owned();
+        self.push_unread(UnreadFile { file: self.shown_path(relative), line, why, template: true });
+    }
+
+    fn push_unread(&mut self, unread: UnreadFile) {
         match self.unread.len() {
-            ..MAX_UNREAD => self.unread.push(UnreadFile { file, line, why }),
-            MAX_UNREAD => self.unread.push(UnreadFile { file, line, why: format!("{why}; more are not named") }),
+            ..MAX_UNREAD => self.unread.push(unread),
+            MAX_UNREAD => self.unread.push(UnreadFile { why: format!("{}; more are not named", unread.why), ..unread }),
             _ => {}
         }
     }

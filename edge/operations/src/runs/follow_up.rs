@@ -115,6 +115,7 @@ mod tests {
             sources: Vec::new(),
             accepted: None,
             missing: Vec::new(),
+            subjects: Vec::new(),
         };
         assert_eq!(describe_regression(&finding("belay-since-slower")).unwrap(), "It is bad (n1)");
         assert_eq!(describe_regression(&finding("belay-since-shortage")), None);

@@ -169,6 +169,8 @@ fn a_baseline_finds_a_new_object_in_a_list_on_one_line_and_in_another_checkout()
     assert_eq!(check("job-1", &items[..2], "--write-baseline"), 1);
     assert_eq!(check("job-2", &items[..3], "--baseline"), 0);
     assert_eq!(check("job-3", &items, "--baseline"), 1);
+    assert_eq!(check("job-4", &items[1..], "--baseline"), 1, "another object has replaced the known one");
+    assert_eq!(check("job-5", &items[..1], "--baseline"), 0, "the known object has its line to itself");
 }
 
 #[test]

@@ -19,6 +19,7 @@ fn finding(rule: &str, severity: Severity, node: Option<&str>) -> Finding {
         sources: Vec::new(),
         accepted: None,
         missing: Vec::new(),
+        subjects: Vec::new(),
     }
 }
 

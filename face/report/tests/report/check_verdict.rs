@@ -27,6 +27,7 @@ fn finding(severity: Severity, node: &str, evidence: &str) -> Finding {
         sources: Vec::new(),
         accepted: None,
         missing: Vec::new(),
+        subjects: Vec::new(),
     }
 }
 

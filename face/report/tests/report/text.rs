@@ -228,6 +228,7 @@ fn finding(rule: &str, severity: Severity, verdict: Verdict, evidence: &[&str]) 
         sources: vec!["KEP-5573".to_owned()],
         accepted: None,
         missing: Vec::new(),
+        subjects: Vec::new(),
     }
 }
 

@@ -2,30 +2,40 @@
 //!
 //! The texts here are copies of what those versions wrote, so they must not change when a message does.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::subject::{Subject, kind_and_name};
+use super::entries::numbered_entries;
+use crate::findings::finding::Finding;
+use crate::findings::subject::Subject;
 
-/// Whether these entries of one finding list the subject.
-pub(super) fn is_listed(subject: &Subject<'_>, entries: &BTreeSet<String>) -> bool {
-    // Earlier versions left out files with an absolute path.
-    if entries.is_empty() {
-        return subject.file.starts_with('/');
+/// Each sentence began with the ID of its subject, followed by one of these.
+const AFTER_THE_ID: [&str; 4] = [", gone in 1.", " only names a chart", ", which excludes ", ", which Belay "];
+
+/// Whether the stored evidence covers all subjects of the finding.
+pub(super) fn covers(stored: &BTreeSet<String>, finding: &Finding) -> bool {
+    // Earlier versions stored only evidence that ended with a relative path and a line.
+    let subjects =
+        finding.subjects.iter().filter(|it| Subject::from_text(&it.seen).is_some_and(|it| it.has_relative_path()));
+    // They stored equal sentences only once.
+    let distinct: BTreeMap<_, _> =
+        subjects.map(|it| (it.seen.rsplit_once(':').map(|(text, _line)| text), it)).collect();
+    let known: Vec<Subject> = stored.iter().filter_map(|entry| subject_of(&finding.rule, entry)).collect();
+    let known: BTreeSet<String> = numbered_entries(known.iter().map(file_and_id)).collect();
+    distinct.keys().flatten().all(|text| stored.contains(*text))
+        || numbered_entries(distinct.into_values().map(file_and_id)).all(|entry| known.contains(&entry))
+}
+
+fn file_and_id(subject: &Subject) -> (&str, &str) {
+    (&subject.file, &subject.id)
+}
+
+fn subject_of(rule: &str, entry: &str) -> Option<Subject> {
+    let mut subject = Subject::from_text(&format!("{entry}:1)"))?;
+    if rule == "belay-folder-unread" {
+        let is_template = subject.id.starts_with("the template computes");
+        subject.id = if is_template { "template" } else { "unreadable" }.to_owned();
+    } else if let Some(end) = AFTER_THE_ID.iter().filter_map(|text| subject.id.find(text)).min() {
+        subject.id.truncate(end);
     }
-    if subject.evidence.rsplit_once(':').is_some_and(|(without_line, _)| entries.contains(without_line)) {
-        return true;
-    }
-    let end = format!(" ({}", subject.file);
-    let has_sentence = |start: String| {
-        let mut matching = entries.range(start.clone()..).take_while(|entry| entry.starts_with(&start));
-        matching.any(|entry| entry.ends_with(&end))
-    };
-    match subject.objects {
-        [] => has_sentence(String::new()),
-        [object] => {
-            has_sentence(format!("{} {}, gone in 1.", object.0.api_version, kind_and_name(object)))
-                || has_sentence(format!("{} only names a chart", kind_and_name(object)))
-        }
-        _ => false,
-    }
+    Some(subject)
 }
