@@ -14,6 +14,9 @@ use belay_wire::Fault;
 use crate::facts::process::is_hash;
 use crate::files::fault::Attempt as _;
 
+/// The link to the binary that implements all of K3s' CNI plugins. Without it, K3s takes the plugins from its own `bin`.
+const CNI_BINARY: &str = "cni/cni";
+
 /// The existing links, sorted by name. The names are relative to `data/`.
 #[must_use]
 pub fn data_links(data_dir: &Path) -> Vec<DataLink> {
@@ -43,6 +46,7 @@ pub fn links_for(data_dir: &Path, hash: &str, now: &[DataLink]) -> Vec<DataLink>
         .filter(|link| link.name.starts_with("cni/"))
         .map(|link| DataLink { name: link.name.clone(), target: with_hash(&link.target, hash) })
         .collect();
+    links.extend(new_plugin_links(data_dir, hash, now));
     let previous = match current {
         // `current` names this version already, and then K3s does not touch `previous` either.
         Some(current) if current == target => now.iter().find(|link| link.name == "previous").map(|l| l.target.clone()),
@@ -54,6 +58,36 @@ pub fn links_for(data_dir: &Path, hash: &str, now: &[DataLink]) -> Vec<DataLink>
     links
 }
 
+/// Links for the CNI plugins that this version adds. Like K3s, Belay keeps a user's own file of the same name.
+fn new_plugin_links(data_dir: &Path, hash: &str, now: &[DataLink]) -> Vec<DataLink> {
+    let Some(binary) = now.iter().find(|link| link.name == CNI_BINARY) else { return Vec::new() };
+    let data = data_dir.join("data");
+    let entries = fs::read_dir(data.join(hash).join("bin")).into_iter().flatten().flatten();
+    entries
+        .filter(|entry| fs::read_link(entry.path()).is_ok_and(|target| target == Path::new("cni")))
+        .map(|entry| format!("cni/{}", entry.file_name().to_string_lossy()))
+        .filter(|name| now.iter().all(|link| link.name != *name))
+        .filter(|name| data.join(name).is_symlink() || !data.join(name).exists())
+        .map(|name| DataLink { name, target: with_hash(&binary.target, hash) })
+        .collect()
+}
+
+/// Whether an upgrade has added this link, so that it must go when `wanted` is restored. The links of users stay.
+fn is_obsolete(link: &DataLink, wanted: &[DataLink]) -> bool {
+    let is_plugin_of_other_version = wanted.iter().any(|binary| {
+        binary.name == CNI_BINARY
+            && binary.target != link.target
+            && with_hash(&binary.target, "") == with_hash(&link.target, "")
+    });
+    wanted.iter().all(|it| it.name != link.name) && (link.name == "previous" || is_plugin_of_other_version)
+}
+
+/// Whether [`set_links`] has nothing left to do.
+pub(crate) fn are_links_set(data_dir: &Path, wanted: &[DataLink]) -> bool {
+    let now = data_links(data_dir);
+    wanted.iter().all(|link| now.contains(link)) && !now.iter().any(|link| is_obsolete(link, wanted))
+}
+
 /// Moves the links to their targets, each one atomically, and makes all of them durable. Does not touch a correct link.
 pub(crate) fn set_links(data_dir: &Path, links: &[DataLink]) -> Result<(), Fault> {
     let data = data_dir.join("data");
@@ -61,15 +95,20 @@ pub(crate) fn set_links(data_dir: &Path, links: &[DataLink]) -> Result<(), Fault
     names
         .try_for_each(|name| durable::remove_temporary(&data.join(name)))
         .attempt(|| format!("{} could not be cleaned up", data.display()))?;
+    // A killed upgrade may have left the temporary link of a plugin that `links` lacks.
+    for entry in fs::read_dir(data.join("cni")).into_iter().flatten().flatten() {
+        if durable::is_temporary(&entry.file_name().to_string_lossy()) {
+            durable::remove(&entry.path()).attempt(|| format!("{} could not be removed", entry.path().display()))?;
+        }
+    }
     let differs = |link: &&DataLink| {
         fs::read_link(data.join(&link.name)).ok().as_deref().map(Path::as_os_str) != Some(OsStr::new(&link.target))
     };
     let moved: Vec<(PathBuf, &Path)> =
         links.iter().filter(differs).map(|link| (data.join(&link.name), Path::new(&link.target))).collect();
     durable::replace_links(&moved).attempt(|| format!("the links in {} could not be updated", data.display()))?;
-    // Remove a `previous` that did not exist before.
-    if !links.iter().any(|link| link.name == "previous") && data.join("previous").is_symlink() {
-        durable::remove(&data.join("previous")).attempt(|| "data/previous could not be removed")?;
+    for link in data_links(data_dir).iter().filter(|link| is_obsolete(link, links)) {
+        durable::remove(&data.join(&link.name)).attempt(|| format!("data/{} could not be removed", link.name))?;
     }
     Ok(())
 }
@@ -102,6 +141,42 @@ mod tests {
         }
         set_links(dir.path(), &before).unwrap();
         assert_eq!(data_links(dir.path()), before);
+    }
+
+    #[test]
+    fn a_new_cni_plugin_gets_a_link_that_a_rollback_removes() {
+        use std::os::unix::fs::symlink;
+        let dir = tempfile::tempdir().unwrap();
+        let data = dir.path().join("data");
+        let (old, new) = ("a".repeat(64), "b".repeat(64));
+        let bin = data.join(&new).join("bin");
+        fs::create_dir_all(data.join("cni")).unwrap();
+        fs::create_dir_all(&bin).unwrap();
+        symlink(data.join(&old), data.join("current")).unwrap();
+        symlink(data.join(&old).join("bin/cni"), data.join("cni/cni")).unwrap();
+        for (name, target) in [("bandwidth", "cni"), ("portmap", "cni"), ("kubectl", "k3s")] {
+            symlink(target, bin.join(name)).unwrap();
+        }
+        fs::write(data.join("cni/portmap"), "the user's build").unwrap();
+        let before = data_links(dir.path());
+        for _again in 0..2 {
+            set_links(dir.path(), &links_for(dir.path(), &new, &before)).unwrap();
+            assert_eq!(fs::read_link(data.join("cni/bandwidth")).ok(), Some(bin.join("cni")));
+            assert_eq!(data_links(dir.path()), links_for(dir.path(), &new, &before));
+            assert!(!data.join("cni/kubectl").is_symlink());
+        }
+        symlink("/opt/multus", data.join("cni/multus")).unwrap();
+        symlink(bin.join("cni"), data.join("cni/.bandwidth.belay-new")).unwrap();
+        assert!(!are_links_set(dir.path(), &before));
+        set_links(dir.path(), &before).unwrap();
+        assert!(
+            are_links_set(dir.path(), &before),
+            "a link that a user adds during the run must not fail the rollback"
+        );
+        let mut left = Vec::from_iter(fs::read_dir(data.join("cni")).unwrap().map(|it| it.unwrap().file_name()));
+        left.sort();
+        assert_eq!(left, ["cni", "multus", "portmap"]);
+        assert_eq!(fs::read_to_string(data.join("cni/portmap")).unwrap(), "the user's build");
     }
 
     /// Regression, found by `./dev crash`: a kill between the creation of a temporary link and its rename left the link

@@ -10,7 +10,7 @@ use crate::exchange::down::Down;
 use crate::exchange::marker::{create_marker, drop_marker};
 use crate::exchange::packaged::Leaving;
 use crate::exchange::stopped_copy::check_stopped_copy;
-use crate::facts::links::{data_links, links_for, set_links};
+use crate::facts::links::{are_links_set, data_links, links_for, set_links};
 use crate::files::fault::{failed, refused, stale};
 use crate::node::effect::{Effect, Found};
 use crate::node::record::Before;
@@ -33,7 +33,7 @@ impl Effect for Swap {
         let Some(staged) = &step.run().staged else {
             return Ok(Found::Partial("the new version is installed, but nothing is staged".into()));
         };
-        if data_links(&step.program_dir()) != links_after(step, &staged.data_hash) {
+        if !are_links_set(&step.program_dir(), &links_after(step, &staged.data_hash)) {
             return Ok(Found::Partial("the links in data/ point to the previous version".into()));
         }
         if step.marker().exists() && step.run().put_back_plan.is_none() {
