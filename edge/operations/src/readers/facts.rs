@@ -72,7 +72,13 @@ pub fn read_saved_facts(file: &Path) -> Result<Facts, Error> {
 
 /// Adds the results of this cluster's rehearsals and drills.
 pub fn add_rehearsals(state: &StateDir, facts: &mut Facts) -> Result<(), Error> {
-    facts.rehearsals = facts.cluster.as_ref().map(|it| state.rehearsals_of(&it.id)).transpose()?.unwrap_or_default();
+    let Some(cluster) = &facts.cluster else { return Ok(()) };
+    match state.rehearsals_of(&cluster.id) {
+        Ok(rehearsals) => facts.rehearsals = rehearsals,
+        // The whole state directory is unreadable. No run can start then, and `add_failed_upgrades` reports it in a check.
+        Err(_) if state.runs().is_err() => {}
+        Err(error) => return Err(error.into()),
+    }
     Ok(())
 }
 

@@ -46,7 +46,9 @@ mod tests {
         let facts = serde_json::from_str::<serde_json::Value>(base).unwrap()["facts"].take();
         let mut facts = Facts::from_json(&facts.to_string()).unwrap();
         let not_a_directory = tempfile::NamedTempFile::new().unwrap();
-        add_failed_upgrades(&StateDir::new(not_a_directory.path()), &mut facts);
+        let state = StateDir::new(not_a_directory.path());
+        crate::readers::facts::add_rehearsals(&state, &mut facts).unwrap();
+        add_failed_upgrades(&state, &mut facts);
 
         let accepted = AcceptedRisks { accepted: Vec::new(), today: today() };
         let mut found = judge(&facts, "v1.36.3+k3s1".parse().ok(), &accepted, &Knowledge::embedded().unwrap()).unwrap();

@@ -36,7 +36,7 @@ impl StateDir {
     /// # Errors
     /// If a result is lost, because it may have been a failure that blocks an upgrade.
     pub fn rehearsals_of(&self, cluster: &str) -> Result<Vec<Rehearsal>, RunError> {
-        let results = self.rehearsals().runs().unwrap_or_default().into_iter().map(|run| run.rehearsal());
+        let results = self.rehearsals().runs_including_inaccessible()?.into_iter().map(|run| run.rehearsal());
         let results: Vec<Rehearsal> = results.filter_map(Result::transpose).collect::<Result<_, _>>()?;
         Ok(results.into_iter().filter(|past| past.cluster == cluster).collect())
     }

@@ -52,14 +52,23 @@ impl StateDir {
     /// # Errors
     /// If the directory of runs cannot be read.
     pub fn runs(&self) -> Result<Vec<RunDir>, RunError> {
+        // One inaccessible run must not prevent the rollback of another.
+        self.runs_where(|run| run.plan_path().is_file())
+    }
+
+    /// Also returns the directories of which it is unknown whether they have a plan.
+    pub(super) fn runs_including_inaccessible(&self) -> Result<Vec<RunDir>, RunError> {
+        self.runs_where(|run| !run.path().is_file() && run.plan_path().try_exists().unwrap_or(true))
+    }
+
+    fn runs_where(&self, is_run: fn(&RunDir) -> bool) -> Result<Vec<RunDir>, RunError> {
         let path = self.0.join("runs");
         let entries = match std::fs::read_dir(&path) {
             Ok(entries) => entries,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
             Err(source) => return Err(file_error("could not read", &path)(source)),
         };
-        let mut runs: Vec<RunDir> =
-            entries.flatten().map(|entry| RunDir(entry.path())).filter(|run| run.plan_path().is_file()).collect();
+        let mut runs: Vec<RunDir> = entries.flatten().map(|entry| RunDir(entry.path())).filter(is_run).collect();
         runs.sort_by_cached_key(|run| (run.began(), run.id()));
         Ok(runs)
     }

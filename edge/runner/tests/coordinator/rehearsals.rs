@@ -53,4 +53,12 @@ pub fn a_failed_rehearsal_still_counts_if_its_file_is_damaged() {
     assert!(
         matches!(state.rehearsals_of(&cluster), Err(RunError::Damaged { path, .. }) if path.ends_with("rehearsal.json"))
     );
+    // Unlike a missing permission, a loop of links also stops root.
+    std::fs::remove_dir_all(dir.path()).unwrap();
+    std::os::unix::fs::symlink(dir.path(), dir.path()).unwrap();
+    assert!(state.rehearsals_of(&cluster).is_err(), "an inaccessible rehearsal is not an absent one");
+    let all = dir.path().parent().unwrap();
+    std::fs::remove_dir_all(all).unwrap();
+    std::fs::write(all, "not a directory").unwrap();
+    assert!(state.rehearsals_of(&cluster).is_err(), "an unreadable directory is not an empty one");
 }
