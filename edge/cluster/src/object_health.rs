@@ -20,10 +20,15 @@ impl Api {
 
     /// The objects of all kinds that report a failure.
     pub async fn unhealthy_objects(&self) -> Result<Vec<UnhealthyObject>, ClusterError> {
+        Ok(self.complete_object_health().await?.unhealthy())
+    }
+
+    /// Reads all kinds, and fails if one of them cannot be listed.
+    pub async fn complete_object_health(&self) -> Result<HealthReading, ClusterError> {
         let (reading, error) = self.read_kinds(HealthKind::all()).await;
         match error {
             Some(error) => Err(error),
-            None => Ok(reading.unhealthy()),
+            None => Ok(reading),
         }
     }
 

@@ -6,13 +6,14 @@
 use std::collections::BTreeSet;
 
 use belay_cluster::{Api, NetworkTarget, PODS_ON, Published};
-use belay_facts::{Span, UnhealthyObject};
-use belay_node::Link;
+use belay_facts::{ErrorCode, Span, UnhealthyObject};
+use belay_node::{Link, LinkError};
 use belay_posture::Comparison;
 use belay_steps::KnownSite;
 use belay_vitals::{Blame, Excuse, ExcuseKind};
 use belay_wire::{Reply, Request};
 
+use crate::facts::read_error::ReadError;
 use crate::facts::retry::retry;
 use crate::sites::endpoints::{endpoints_of, site_client};
 
@@ -47,13 +48,13 @@ pub fn excuse_services(blame: &Blame, comparison: &mut Comparison) {
 ///
 /// # Errors
 /// The reason why the result could not be determined.
-pub async fn changed_and_unhealthy(
+pub(crate) async fn changed_and_unhealthy(
     api: &Api,
     link: &mut Link,
     blame: &Blame,
     sites: &[KnownSite],
     reached: &BTreeSet<String>,
-) -> Result<Vec<UnhealthyObject>, String> {
+) -> Result<Vec<UnhealthyObject>, ReadError> {
     let mut found = blame.changed_workloads();
     found.extend(failed_charts(api, blame).await?);
     found.extend(failing_routes(api, link, blame, sites).await?);
@@ -67,12 +68,12 @@ fn is_change(excuse: &Excuse) -> bool {
     excuse.kind == ExcuseKind::Changed
 }
 
-async fn failed_charts(api: &Api, blame: &Blame) -> Result<Vec<UnhealthyObject>, String> {
+async fn failed_charts(api: &Api, blame: &Blame) -> Result<Vec<UnhealthyObject>, ReadError> {
     if !blame.excuses_any("HelmChart") {
         return Ok(Vec::new());
     }
     let read = || async { tokio::try_join!(api.chart_states(), api.chart_jobs()) };
-    let (mut charts, jobs) = retry(read).await.map_err(|error| error.to_string())?;
+    let (mut charts, jobs) = retry(read).await?;
     charts.retain(|chart| chart.has_failed() || jobs.iter().any(|job| job.name == chart.job));
     let names = charts.iter().map(|chart| format!("HelmChart {}", chart.name));
     Ok(names.filter_map(|name| blame.excuse(&name)?.left_open(&name, "has not been applied")).collect())
@@ -83,11 +84,11 @@ async fn failing_routes(
     link: &Link,
     blame: &Blame,
     sites: &[KnownSite],
-) -> Result<Vec<UnhealthyObject>, String> {
+) -> Result<Vec<UnhealthyObject>, ReadError> {
     if sites.is_empty() {
         return Ok(Vec::new());
     }
-    let published = retry(|| api.published()).await.map_err(|error| error.to_string())?;
+    let published = retry(|| api.published()).await?;
     let with_excuse =
         |known: &KnownSite| Some((known.clone(), excuse_site(blame, &published, known).filter(is_change)?));
     let (changed, excuses): (Vec<KnownSite>, Vec<Excuse>) = sites.iter().filter_map(with_excuse).unzip();
@@ -98,7 +99,10 @@ async fn failing_routes(
     let answers = client.ask_all(&Vec::from_iter(changed.iter().map(|known| known.site.clone()))).await;
     let mut found = Vec::new();
     for ((known, excuse), answer) in changed.iter().zip(excuses).zip(answers) {
-        let answer = answer.ok_or_else(|| format!("{} could not be requested", known.site.url))?;
+        let answer = answer.ok_or_else(|| ReadError {
+            code: ErrorCode::NodeUnreachable,
+            why: format!("{} could not be requested", known.site.url),
+        })?;
         if answer.is_worse_than(&known.answer) {
             found.extend(excuse.left_open(&known.site.url, &format!("returns {answer}")));
         }
@@ -111,23 +115,23 @@ async fn unreachable_services(
     link: &mut Link,
     blame: &Blame,
     reached: &BTreeSet<String>,
-) -> Result<Vec<UnhealthyObject>, String> {
+) -> Result<Vec<UnhealthyObject>, ReadError> {
     let excuse = |name: &str| excuse_target(blame, name).filter(is_change);
     if reached.iter().all(|name| excuse(name).is_none()) {
         return Ok(Vec::new());
     }
     let mut found = Vec::new();
-    let targets = retry(|| api.network_targets()).await.map_err(|error| error.to_string())?;
+    let targets = retry(|| api.network_targets()).await?;
     for target in targets.into_iter().filter(|it| reached.contains(&it.name)) {
         let Some((excuse, service)) = excuse(&target.name).zip(NetworkTarget::service_in(&target.name)) else {
             continue;
         };
         let request = Request::Connect { targets: target.addresses, within: CONNECT_TIMEOUT };
-        match link.call(&request, "connect to a Service", CONNECT_TIMEOUT + Span::seconds(15), |_| {}).await {
-            Ok(Reply::Connected { why }) if why.iter().any(String::is_empty) => {}
-            Ok(Reply::Connected { .. }) => found.extend(excuse.left_open(service, "is unreachable")),
-            Ok(_) => return Err(format!("{} sent an unexpected response", link.node())),
-            Err(error) => return Err(error.to_string()),
+        let what = "connect to a Service";
+        match link.call(&request, what, CONNECT_TIMEOUT + Span::seconds(15), |_| {}).await? {
+            Reply::Connected { why } if why.iter().any(String::is_empty) => {}
+            Reply::Connected { .. } => found.extend(excuse.left_open(service, "is unreachable")),
+            _ => return Err(LinkError::Confused { node: link.node().to_owned(), what: what.to_owned() }.into()),
         }
     }
     Ok(found)

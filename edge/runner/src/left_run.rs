@@ -84,7 +84,7 @@ impl LeftRun {
 
 /// Counts steps and not records, because a policy may try to resume the run again and again without any progress.
 fn progress_of(run: &RunDir) -> String {
-    let records = run.records_of_all().unwrap_or_default();
+    let Ok(records) = run.records_of_all() else { return "unreadable".to_owned() };
     let done = records.iter().filter_map(|entry| match &entry.record.event {
         Event::Outcome { step, ok: true, .. } => Some(step),
         _ => None,

@@ -247,7 +247,7 @@ async fn ask_twice(
     candidates: &[Candidate],
 ) -> Result<(Vec<KnownSite>, Vec<(String, SiteAnswer)>), String> {
     let endpoints = candidates.iter().map(|candidate| candidate.endpoint.clone()).collect();
-    let client = Arc::new(site_client(link, endpoints).await?);
+    let client = Arc::new(site_client(link, endpoints).await.map_err(|error| error.why)?);
     let secure: Vec<Site> = candidates.iter().map(|candidate| candidate.site("https")).collect();
     let plain: Vec<Site> = candidates.iter().map(|candidate| candidate.site("http")).collect();
     let by_https = client.ask_all(&secure).await;

@@ -12,7 +12,7 @@ impl ClusterAccess {
     /// If their load balancers cannot be reached over the link.
     pub async fn watch_sites(&mut self, link: &Link, known: Vec<KnownSite>) -> Result<(), String> {
         if !known.is_empty() {
-            let client = site_client(link, endpoints_of(&known)).await?;
+            let client = site_client(link, endpoints_of(&known)).await.map_err(|error| error.why)?;
             self.sites = Some(SiteWatch::begin(known, client));
         }
         Ok(())

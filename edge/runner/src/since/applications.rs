@@ -5,15 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use belay_cluster::{Api, ClusterError};
-use belay_facts::{ErrorCode, Since, Span, UnhealthyObject};
+use belay_facts::{Since, Span, UnhealthyObject};
 use belay_node::Link;
 use belay_posture::compare_services;
 use belay_steps::KnownSite;
-use belay_vitals::{Blame, HealthKind, find_worse_by_release, restarts_since};
+use belay_vitals::{Blame, find_worse_by_release, restarts_since};
 
 use super::{Earlier, FailedRead, health_before, workloads_before};
 use crate::changed::{changed_and_unhealthy, excuse_services, excuse_site};
 use crate::facts::admin_api::open_api;
+use crate::facts::read_error::ReadError;
 use crate::facts::retry::retry;
 use crate::records::clock::Clock;
 use crate::records::run_dir::RunDir;
@@ -32,9 +33,9 @@ pub async fn changed_since(run: &RunDir, server: &ServerNode) -> Result<Vec<Unhe
     let (mut link, api) =
         open_api(&server.name, server.destination.as_ref()).await.map_err(|error| error.to_string())?;
     let blame = read_blame(&api, &earlier).await.map_err(|error| error.to_string())?;
-    let mut since =
-        Since { changed: Box::pin(find_changed(&api, &mut link, &earlier, &blame)).await?, ..Since::default() };
-    add_objects(&api, &earlier, &blame, &mut since).await?;
+    let changed = Box::pin(find_changed(&api, &mut link, &earlier, &blame)).await.map_err(|error| error.why)?;
+    let mut since = Since { changed, ..Since::default() };
+    add_objects(&api, &earlier, &blame, &mut since).await.map_err(|error| error.to_string())?;
     Ok(since.changed)
 }
 
@@ -51,7 +52,7 @@ async fn find_changed(
     link: &mut Link,
     earlier: &[Earlier],
     blame: &Blame,
-) -> Result<Vec<UnhealthyObject>, String> {
+) -> Result<Vec<UnhealthyObject>, ReadError> {
     let mut urls = BTreeSet::new();
     let mut sites: Vec<KnownSite> = Vec::new();
     for known in earlier.iter().flat_map(|node_run| &node_run.sites) {
@@ -87,12 +88,12 @@ pub(super) async fn add_applications(
     let pods = add_pods(api, earlier, &blame, time_since_run, since).await;
     let failures = [
         failed_snapshot,
-        routes.err().map(|error| FailedRead::new("routes", error.code(), error)),
+        routes.err().map(|error| FailedRead::new("routes", error.code, error)),
         workloads.err().map(|error| FailedRead::new("workloads", error.code(), error)),
         services.err().map(|error| FailedRead::new("services", error.code(), error)),
         pods.err().map(|error| FailedRead::new("pods", error.code(), error)),
-        changed.err().map(|error| FailedRead::new("changes", ErrorCode::Unknown, error)),
-        objects.err().map(|error| FailedRead::new("objects", ErrorCode::Unknown, error)),
+        changed.err().map(|error| FailedRead::new("changes", error.code, error)),
+        objects.err().map(|error| FailedRead::new("objects", error.code(), error)),
     ];
     failures.into_iter().flatten().collect()
 }
@@ -104,12 +105,12 @@ async fn add_sites(
     earlier: &[Earlier],
     blame: &Blame,
     since: &mut Since,
-) -> Result<(), ClusterError> {
+) -> Result<(), ReadError> {
     let known =
         earlier.iter().map(|node_run| node_run.sites.clone()).find(|sites| !sites.is_empty()).unwrap_or_default();
     let mut lost = Vec::new();
     if !known.is_empty() {
-        let Ok(client) = site_client(link, endpoints_of(&known)).await else { return Ok(()) };
+        let client = site_client(link, endpoints_of(&known)).await?;
         let published = retry(|| api.published()).await?;
         for site in known.iter().filter(|site| excuse_site(blame, &published, site).is_none()) {
             let mut answer = client.ask(&site.site).await;
@@ -135,15 +136,11 @@ async fn add_workloads(api: &Api, earlier: &[Earlier], blame: &Blame, since: &mu
     Ok(())
 }
 
-async fn add_objects(api: &Api, earlier: &[Earlier], blame: &Blame, since: &mut Since) -> Result<(), String> {
+async fn add_objects(api: &Api, earlier: &[Earlier], blame: &Blame, since: &mut Since) -> Result<(), ClusterError> {
     let mut failed = Vec::new();
     // There is no health baseline if an earlier Belay version made the run, or if it covered only agents.
     if let Some(before) = health_before(earlier) {
-        let read = || async {
-            let reading = api.object_health(HealthKind::all()).await;
-            reading.unread.values().next().cloned().map_or(Ok(reading), Err)
-        };
-        let now = retry(read).await?;
+        let now = retry(|| api.complete_object_health()).await?;
         for object in now.unhealthy().into_iter().filter(|it| before.healthy.contains_key(&it.name)) {
             let symptom = format!("is unhealthy ({})", object.says);
             if let Some(excuse) = blame.excuse(&object.name) {

@@ -2,10 +2,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use belay_cluster::{Exposure, IngressEndpoint};
+use belay_facts::ErrorCode;
 use belay_node::{Link, LinkError};
 use belay_steps::KnownSite;
 
 use super::client::{Reached, SiteClient};
+use crate::facts::read_error::ReadError;
 
 /// The load balancer addresses and ports that serve these routes.
 pub fn endpoints_of(known: &[KnownSite]) -> BTreeSet<String> {
@@ -17,13 +19,13 @@ pub fn endpoints_of(known: &[KnownSite]) -> BTreeSet<String> {
 ///
 /// # Errors
 /// If a port cannot be forwarded.
-pub async fn site_client(link: &Link, endpoints: BTreeSet<String>) -> Result<SiteClient, String> {
+pub(crate) async fn site_client(link: &Link, endpoints: BTreeSet<String>) -> Result<SiteClient, ReadError> {
     let mut reached = BTreeMap::new();
     for endpoint in endpoints {
-        let to = reach_endpoint(link, &endpoint).await.map_err(|error| error.to_string())?;
+        let to = reach_endpoint(link, &endpoint).await?;
         reached.extend(to.map(|to| (endpoint, to)));
     }
-    SiteClient::new(&reached).map_err(|error| error.to_string())
+    SiteClient::new(&reached).map_err(|error| ReadError { code: ErrorCode::Internal, why: error.to_string() })
 }
 
 async fn reach_endpoint(link: &Link, endpoint: &str) -> Result<Option<Reached>, LinkError> {

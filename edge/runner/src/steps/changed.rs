@@ -30,7 +30,9 @@ pub(super) async fn add_changed(
         let api = session.cluster.api().await.map_err(|error| error.to_string())?;
         let reached = &expected.reached | &expected.first_reached;
         let blame = Blame::new(before, Arc::new(now));
-        let mut changed = changed_and_unhealthy(&api, &mut session.helper.link, &blame, &sites, &reached).await?;
+        let mut changed = changed_and_unhealthy(&api, &mut session.helper.link, &blame, &sites, &reached)
+            .await
+            .map_err(|error| error.why)?;
         // The running pod of such an operator is healthy, so only its test shows the problem.
         for restart in restarts.iter().filter(|it| matches!(it.outcome, RestartOutcome::Untested(_))) {
             if changed.iter().all(|it| it.name != restart.workload) {
