@@ -67,8 +67,12 @@ fn new_plugin_links(data_dir: &Path, hash: &str, now: &[DataLink]) -> Vec<DataLi
         .filter(|entry| fs::read_link(entry.path()).is_ok_and(|target| target == Path::new("cni")))
         .map(|entry| format!("cni/{}", entry.file_name().to_string_lossy()))
         .filter(|name| now.iter().all(|link| link.name != *name))
-        .filter(|name| data.join(name).is_symlink() || !data.join(name).exists())
         .map(|name| DataLink { name, target: with_hash(&binary.target, hash) })
+        // An interrupted attempt may have created the link already.
+        .filter(|link| match fs::read_link(data.join(&link.name)) {
+            Ok(target) => target == Path::new(&link.target),
+            Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+        })
         .collect()
 }
 
