@@ -120,22 +120,22 @@ fn a_known_add_on_stays_known_if_another_file_becomes_its_example() {
 #[test]
 fn an_object_beyond_those_that_the_facts_name_is_new() {
     let count = |count| move |it: &mut Value| it[0]["apis"][0]["count"] = json!(count);
-    assert!(known_after("api-gone", count(600), count(600))[0]);
+    assert!(known_after("api-gone", count(600), count(599))[0]);
     assert!(!known_after("api-gone", count(600), count(601))[0]);
 }
 
 #[test]
 fn the_same_path_in_another_absolute_folder_is_new() {
-    let problem_in = |dir: &'static str, other: &'static str| {
+    let problem_in = |file: &'static str, checkout: &'static str| {
         move |it: &mut Value| {
-            it[0]["dir"] = json!(dir);
-            it[0]["apis"][0]["places"][0]["file"] = json!(format!("{dir}/web.yaml"));
-            *it = json!([it[0], { "dir": other, "files": 0, "objects": 0, "apis": [], "unread": [] }]);
+            it[0]["dir"] = json!(checkout);
+            it[0]["apis"][0]["places"][0]["file"] = json!(file);
+            *it = json!([it[0], { "dir": "/tmp/rendered", "files": 0, "objects": 0, "apis": [], "unread": [] }]);
         }
     };
-    let staging = problem_in("/job-1/staging", "/job-1/prod");
-    assert!(known_after("api-gone", staging, problem_in("/job-2/staging", "/job-2/prod"))[0]);
-    assert!(!known_after("api-gone", staging, problem_in("/job-2/prod", "/job-2/staging"))[0]);
+    let first = problem_in("/job-1/web.yaml", "/job-1");
+    assert!(known_after("api-gone", first, problem_in("/job-2/web.yaml", "/job-2"))[0]);
+    assert!(!known_after("api-gone", first, problem_in("/tmp/rendered/web.yaml", "/job-2"))[0]);
 }
 
 #[test]

@@ -9,18 +9,21 @@ use belay_facts::ManifestFolder;
 use crate::findings::finding::Finding;
 use crate::findings::subject::Subject;
 
+/// Bounds the work for saved facts, which can state any number of objects.
+const MAX_COUNTED: u64 = 100_000;
+
 pub(super) fn entries_of(finding: &Finding, folders: &[ManifestFolder]) -> BTreeSet<String> {
-    let root = common_root(folders);
-    let subjects = finding.subjects.iter().map(|it| (relative_path(&it.file, root), it.id.as_str()));
-    let mut entries: BTreeSet<String> = numbered_entries(subjects).collect();
+    let mut subjects: Vec<(String, String)> =
+        finding.subjects.iter().map(|it| (portable_path(&it.file, folders), it.id.clone())).collect();
     // The facts name only the first objects of an API, so only their number shows a new one after those.
-    for api in folders.iter().flat_map(|folder| &folder.apis).filter(|api| api.count > api.places.len() as u64) {
+    for api in folders.iter().flat_map(|folder| &folder.apis) {
+        let unnamed = api.places.len() as u64..api.count.min(MAX_COUNTED);
         let name = [api.api_version.as_str(), api.kind.as_str()];
-        if finding.subjects.iter().any(|it| it.id.split(' ').take(2).eq(name)) {
-            entries.insert(format!("{}: {} {}", Subject::ANY_FILE, api.count, name.join(" ")));
+        if !unnamed.is_empty() && finding.subjects.iter().any(|it| it.id.split(' ').take(2).eq(name)) {
+            subjects.extend(unnamed.map(|_| (Subject::ANY_FILE.to_owned(), name.join(" "))));
         }
     }
-    entries
+    numbered_entries(subjects.iter().map(|(file, id)| (file.as_str(), id.as_str()))).collect()
 }
 
 /// One entry for each file and ID, such as `deploy/web.yaml: policy/v1beta1 PodDisruptionBudget shop/web`. Repetitions are numbered,
@@ -33,17 +36,13 @@ pub(super) fn numbered_entries<'a>(subjects: impl Iterator<Item = (&'a str, &'a 
     })
 }
 
-/// What the absolute folders have in common. It is no part of an entry, because CI may check out each job elsewhere.
-fn common_root(folders: &[ManifestFolder]) -> Option<&Path> {
-    let dirs = || folders.iter().map(|folder| Path::new(&folder.dir)).filter(|dir| dir.is_absolute());
-    dirs().next()?.ancestors().find(|root| dirs().all(|dir| dir.starts_with(root)))
-}
-
-fn relative_path<'a>(file: &'a str, root: Option<&Path>) -> &'a str {
-    match root.and_then(|root| Path::new(file).strip_prefix(root).ok()?.to_str()) {
-        // The user named this one file.
-        Some("") => file.rsplit('/').next().unwrap_or(file),
-        Some(relative) => relative,
-        None => file,
+/// Replaces an absolute folder with its position among those, as in `$1/web.yaml`, because CI may run each job elsewhere.
+fn portable_path(file: &str, folders: &[ManifestFolder]) -> String {
+    let absolute = folders.iter().map(|folder| Path::new(&folder.dir)).filter(|dir| dir.is_absolute());
+    for (dir, position) in absolute.zip(1..) {
+        if let Ok(relative) = Path::new(file).strip_prefix(dir) {
+            return format!("${position}/{}", relative.display());
+        }
     }
+    file.to_owned()
 }
