@@ -58,8 +58,8 @@ func TestWorseSinceTheUpgrade(t *testing.T) {
 		again, err := x.n.Must(t.Context(), "systemctl", "show", "-p", "NRestarts", "--value", "k3s")
 		return err == nil && strings.TrimSpace(again) == "1" && k3s.Ready(t.Context(), x.n)
 	})
-	// Under the name of K3s' own controller, because a change by its owner would not count against the release.
-	x.kubectl("patch", "-n", "shop", "deployment", "web", "--field-manager=deploy@n1", "--type=json", "-p",
+	// Under K3s' own name, because a change by its owner would not count against the release.
+	x.kubectl("patch", "-n", "shop", "deployment", "web", "--field-manager=k3s", "--type=json", "-p",
 		`[{"op": "add", "path": "/spec/template/spec/containers/0/command", "value": ["exit", "1"]}]`)
 	labtest.Until(t, 30*time.Second, "the application to break", func() bool {
 		ready, err := k3s.Kubectl(t.Context(), x.n, "get", "-n", "shop", "deployment", "web", "-o", "jsonpath={.status.readyReplicas}")

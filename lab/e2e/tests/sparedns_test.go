@@ -1,6 +1,7 @@
 package tests
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -70,7 +71,7 @@ func (x *addOnBox) isKilledInTheExchange(from, to string) {
 	}
 }
 
-// tendRemovesSparePods: nobody resumes, so the watchdog rolls back. It has no API, and leaves the pods.
+// tendRemovesSparePods: nobody resumes, so the watchdog rolls back. It has no API, so it starts `belay tend` for the pods.
 func (x *addOnBox) tendRemovesSparePods(from, to string) {
 	t := x.t
 	p := x.runsWithSpareDNS(to, "outcome", "n1.start")
@@ -78,12 +79,12 @@ func (x *addOnBox) tendRemovesSparePods(from, to string) {
 		t.Fatal(err)
 	}
 	x.check(x.waited(p), belay.Killed, "upgrade", "(killed)")
-	x.guarded(x.journal()[0].Run)
+	run := x.journal()[0].Run
+	x.guarded(run)
 	x.soonHasAddOns(from)
-	if pods, err := x.spareDNS(); pods == "" {
-		t.Fatalf("the stopped copy should have brought the pod back: %v", err)
-	}
-	x.run(0, "tend")
+	labtest.Until(t, 2*time.Minute, "`belay tend` to remove the pod", func() bool {
+		return strings.Contains(labtest.Must(t, x.n, "journalctl", "-u", "belay.service"), "removed Pod kube-system/belay-dns-"+run)
+	})
 	x.noSpareDNS()
 }
 
