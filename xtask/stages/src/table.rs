@@ -135,7 +135,7 @@ fn builds() -> Vec<Stage> {
 }
 
 fn cargo_test(which: &str) -> String {
-    format!("BELAY_REQUIRE_SANDBOX=1 xtask/scripts/in-memory cargo test {ONE_BUILD} {which}")
+    format!("BELAY_SKIP_NOTHING=1 xtask/scripts/in-memory cargo test {ONE_BUILD} {which}")
 }
 
 fn kills(options: &str) -> String {

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 const INSIDE: &str = "BELAY_TEST_SANDBOX";
 /// `./dev test` sets this variable, so that a broken sandbox cannot make it pass.
-const REQUIRED: &str = "BELAY_REQUIRE_SANDBOX";
+const REQUIRED: &str = "BELAY_SKIP_NOTHING";
 pub const MIRROR: &str = "/var/lib/mirror";
 
 /// Without `quickack`, a delayed ACK would take 40 real milliseconds, in which minutes of virtual time pass.

@@ -1,5 +1,6 @@
 //! Commands that need no node: `versions`, `explain`, `config`, and `check` with saved facts.
 
+use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 
@@ -219,6 +220,11 @@ fn configured(dir: &Path, base: &str, drop_in: &str, keys: impl FnOnce(&str, &st
 
 #[test]
 fn the_commands_of_config_fix_apply_its_proposal() {
+    if Command::new("patch").arg("--version").output().is_err() && std::env::var_os("BELAY_SKIP_NOTHING").is_none() {
+        // `eprintln!` would be hidden, because the test passes.
+        return writeln!(std::io::stderr(), "skipped the_commands_of_config_fix_apply_its_proposal: it needs `patch`")
+            .unwrap();
+    }
     let dir = tempfile::tempdir().unwrap();
     let base = "token: canary-7f3a\nkubelet-arg:\n  - max-pods=9\n  - iptables-drop-bit=3\nmispelt: x\nlast: y\n";
     let (file, config) = configured(dir.path(), base, "debug: true\n", |config, _| {

@@ -1,5 +1,7 @@
 use std::process::Command;
 
+use age::secrecy::ExposeSecret as _;
+
 use super::*;
 use crate::stored_copy::StoredCopy;
 use crate::stored_copy::keys::read_recipients;
@@ -12,10 +14,14 @@ fn output(dir: &Path, script: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// A key from Debian's age-keygen: the file's text, and the public key.
-fn new_key(dir: &Path) -> (String, Vec<String>) {
-    let public = output(dir, "rm -f key; age-keygen -o key; age-keygen -y key");
-    (std::fs::read_to_string(dir.join("key")).unwrap(), read_recipients(&public).unwrap())
+/// The text of a key file in the layout of age-keygen, and the public key.
+fn new_key() -> (String, Vec<String>) {
+    #[expect(deprecated, reason = "age-keygen creates such keys by default")]
+    let key = age::x25519::Identity::generate();
+    let public = key.to_public().to_string();
+    let file =
+        format!("# created: 2026-12-01T00:00:00Z\n# public key: {public}\n{}\n", key.to_string().expose_secret());
+    (file, read_recipients(&public).unwrap())
 }
 
 /// One file has a name of more than 100 letters, and one is longer than two blocks of age.
@@ -50,8 +56,15 @@ fn read_copy(path: &Path, keys: &Identities) -> Result<Vec<(String, Vec<u8>)>, U
 
 #[test]
 fn age_and_tar_open_a_copy_that_has_no_plain_word() {
+    if Command::new("age").arg("--version").output().is_err() && std::env::var_os("BELAY_SKIP_NOTHING").is_none() {
+        // `eprintln!` would be hidden, because the test passes.
+        return writeln!(std::io::stderr(), "skipped age_and_tar_open_a_copy_that_has_no_plain_word: it needs `age`")
+            .unwrap();
+    }
     let dir = tempfile::tempdir().unwrap();
-    let ((key, public), copy) = (new_key(dir.path()), dir.path().join("nas/copy.tar.age"));
+    let public = read_recipients(&output(dir.path(), "age-keygen -o key; age-keygen -y key")).unwrap();
+    let key = std::fs::read_to_string(dir.path().join("key")).unwrap();
+    let copy = dir.path().join("nas/copy.tar.age");
     let written = write_copy(&copy, &public, 7, 0).unwrap();
     assert_eq!(written, digest_of(&copy).unwrap());
     let bytes = std::fs::read(&copy).unwrap();
@@ -71,10 +84,10 @@ fn age_and_tar_open_a_copy_that_has_no_plain_word() {
 #[test]
 fn a_wrong_key_and_a_cut_or_changed_file_are_told_apart() {
     let dir = tempfile::tempdir().unwrap();
-    let ((key, public), copy) = (new_key(dir.path()), dir.path().join("copy.tar.age"));
+    let ((key, public), copy) = (new_key(), dir.path().join("copy.tar.age"));
     write_copy(&copy, &public, 7, 0).unwrap();
     assert!(matches!(read_copy(&copy, &Identities::default()), Err(Unopened::NoKey)));
-    assert!(matches!(read_copy(&copy, &Identities::read(&new_key(dir.path()).0).unwrap()), Err(Unopened::WrongKey)));
+    assert!(matches!(read_copy(&copy, &Identities::read(&new_key().0).unwrap()), Err(Unopened::WrongKey)));
     let (whole, keys) = (std::fs::read(&copy).unwrap(), Identities::read(&key).unwrap());
     let payload = memchr::memmem::find(&whole, b"\n--- ").unwrap() + 49 + 16;
     let mut changed = whole.clone();
@@ -89,7 +102,7 @@ fn a_wrong_key_and_a_cut_or_changed_file_are_told_apart() {
 #[test]
 fn a_copy_that_fails_leaves_the_earlier_one_and_nothing_else() {
     let dir = tempfile::tempdir().unwrap();
-    let ((_, public), copy) = (new_key(dir.path()), dir.path().join("nas/copy.tar.age"));
+    let ((_, public), copy) = (new_key(), dir.path().join("nas/copy.tar.age"));
     let earlier = write_copy(&copy, &public, 7, 0).unwrap();
     write_copy(&copy, &public, 8, 1).unwrap_err();
     write_and_verify(&copy, |file| file.write_all(b"half").and(Err(io::ErrorKind::StorageFull.into()))).unwrap_err();
@@ -100,7 +113,7 @@ fn a_copy_that_fails_leaves_the_earlier_one_and_nothing_else() {
 #[test]
 fn the_newest_copy_is_found_by_what_is_inside() {
     let dir = tempfile::tempdir().unwrap();
-    let (key, public) = new_key(dir.path());
+    let (key, public) = new_key();
     write_copy(&dir.path().join("c1/newer.tar.age"), &public, 20, 0).unwrap();
     write_copy(&dir.path().join("c1/OLDER.TAR.AGE"), &public, 10, 0).unwrap();
     std::fs::write(dir.path().join("c1/next.tar.age.partial"), "").unwrap();
@@ -112,8 +125,7 @@ fn the_newest_copy_is_found_by_what_is_inside() {
 
 #[test]
 fn a_secret_key_is_refused_as_a_recipient_and_not_quoted() {
-    let dir = tempfile::tempdir().unwrap();
-    let (key, public) = new_key(dir.path());
+    let (key, public) = new_key();
     assert_eq!(read_recipients(&format!("# Anna\r\n\r\n {} \r\n", public[0].to_uppercase())).unwrap(), public);
     assert!(matches!(read_recipients(&key), Err((3, why)) if why.contains("secret key")));
     assert!(Identities::read(&public[0]).unwrap_err().contains("public key"));
