@@ -1,7 +1,7 @@
 //! A file of somebody's repository: objects come out on lines of the file, a template as well as YAML, and never more than were there.
 #![no_main]
 
-use belay_manifests::{Templated, Written};
+use belay_manifests::{ListedChart, Templated, Written};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|text: &str| {
@@ -17,6 +17,10 @@ fuzz_target!(|text: &str| {
             assert!(objects.len() <= text.matches(':').count());
         }
         Err(error) => assert!(error.line <= lines + 1, "line {} of {lines}", error.line),
+    }
+    for chart in ListedChart::all(text, "helmCharts") {
+        // An empty entry at the end of the text may be placed on the next line.
+        assert!((1..=lines + 1).contains(&chart.line) && chart.name.len() <= 512, "{chart:?} of {lines} lines");
     }
     let read = Templated::read(text);
     read.objects.iter().for_each(is_told);

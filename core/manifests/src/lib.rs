@@ -4,9 +4,11 @@
 //! `belay-helper`, which runs on the nodes and never reads manifests, does not link this parser.
 
 mod chart_file;
+mod listed_chart;
 mod manifest_object;
 mod templated;
 
 pub use chart_file::ChartFile;
+pub use listed_chart::ListedChart;
 pub use manifest_object::{NotYaml, Written};
 pub use templated::Templated;

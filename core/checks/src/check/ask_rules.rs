@@ -83,7 +83,7 @@ fn evaluate_rules(
     };
     let rules: Vec<&Rule> = knowledge.rules.iter().map(AsRef::as_ref).filter(is_applicable).collect();
     let evaluate = |rule: &Rule, node: Option<&String>, situation: &Situation<'_>, unread: &[Unread]| {
-        let mut finding = evaluate_rule(rule, node, situation, policy)?;
+        let mut finding = evaluate_rule(rule, node, situation, knowledge, policy)?;
         let is_explained = unread::explain_unknown(&mut finding, rule, situation, unread);
         (!is_api_only || api_view::is_reported(&finding, is_explained)).then_some(finding)
     };
@@ -136,6 +136,7 @@ fn evaluate_rule(
     rule: &Rule,
     node: Option<&String>,
     situation: &Situation<'_>,
+    knowledge: &Knowledge,
     policy: &AcceptedRisks,
 ) -> Option<Finding> {
     let (verdict, reason, missing) = match rule.when.ask(situation) {
@@ -152,7 +153,9 @@ fn evaluate_rule(
     };
     // Evidence states what is wrong, which is not known if a fact is missing.
     let EvidenceItems { texts, mut subjects } = match &rule.evidence {
-        Some(evidence) if verdict == Verdict::Yes => evidence.evaluate(situation),
+        Some(evidence) if verdict == Verdict::Yes => {
+            evidence.evaluate(situation, knowledge.replaced_evidence(&rule.id))
+        }
         _ => EvidenceItems::default(),
     };
     // In other rules, an absolute path is a file on a node.

@@ -13,6 +13,7 @@ use crate::releases::advisory::list::Advisories;
 use crate::releases::components::Components;
 use crate::releases::contents::Contents;
 use crate::releases::release::Releases;
+use crate::rules::evidence::Evidence;
 use crate::rules::rule::Rule;
 use crate::tables::add_ons::KnownAddOn;
 use crate::tables::changed::ChangedFlags;
@@ -30,6 +31,8 @@ include!(concat!(env!("OUT_DIR"), "/rules.rs"));
 pub struct Knowledge {
     /// Sorted by id.
     pub rules: Vec<Arc<Rule>>,
+    /// The embedded rules about manifests that the project's bundle has replaced or withdrawn.
+    replaced_rules: Vec<Arc<Rule>>,
     pub releases: Releases,
     /// The flags of `k3s server`.
     pub flags: K3sFlags,
@@ -95,6 +98,7 @@ impl Knowledge {
         let build_as_of = rules.iter().map(|rule| rule.as_of).chain(tables).max().unwrap_or(releases.as_of);
         Ok(Self {
             rules,
+            replaced_rules: Vec::new(),
             releases,
             flags,
             agent_flags,
@@ -134,6 +138,10 @@ impl Knowledge {
             None if RETIRED.contains(&id) => find(ADVISORY_OPENED),
             rule => rule,
         }
+    }
+
+    pub(crate) fn replaced_evidence(&self, id: &str) -> Option<&Evidence> {
+        self.replaced_rules.iter().find(|rule| rule.id == id)?.evidence.as_ref()
     }
 
     /// Returns the rule ids that the user probably meant: up to five that contain `text`, or otherwise the most similar one.

@@ -5,6 +5,7 @@ use cel::Value;
 use crate::findings::error::KnowledgeError;
 use crate::findings::subject::Subject;
 use crate::rules::predicate::Predicate;
+use crate::rules::replaced_subjects::ReplacedSubjects;
 use crate::rules::situation::{Situation, value_in_words};
 
 /// The CEL expression that selects the facts behind a finding.
@@ -34,12 +35,14 @@ impl Evidence {
         self.compiled.get()?.as_ref()
     }
 
-    /// Evaluates the expression. The result is empty if it needs a fact that is missing.
-    pub(crate) fn evaluate(&self, situation: &Situation<'_>) -> EvidenceItems {
+    /// Evaluates the expression. The result is empty if it needs a fact that is missing. `replaced` is the evidence of the
+    /// embedded rule, if a bundle's rule has replaced that.
+    pub(crate) fn evaluate(&self, situation: &Situation<'_>, replaced: Option<&Self>) -> EvidenceItems {
         let compiled = self.compiled.get_or_init(|| Predicate::compile("", &self.source).ok());
         let mut items = EvidenceItems::default();
         if let Some(Ok(value)) = compiled.as_ref().map(|expression| expression.value(situation)) {
-            items.add(&value);
+            let replaced = replaced.map(|evidence| evidence.evaluate(situation, None).subjects);
+            items.add(&value, &mut ReplacedSubjects::new(replaced.unwrap_or_default()));
         }
         items
     }
@@ -52,9 +55,9 @@ pub(crate) struct EvidenceItems {
 }
 
 impl EvidenceItems {
-    fn add(&mut self, value: &Value) {
+    fn add(&mut self, value: &Value, replaced: &mut ReplacedSubjects) {
         if let Value::List(elements) = value {
-            elements.iter().for_each(|element| self.add(element));
+            elements.iter().for_each(|element| self.add(element, replaced));
         } else if let Value::Map(_) = value
             && let Ok(Ok(subject)) = value.json().map(serde_json::from_value::<Subject>)
         {
@@ -62,7 +65,8 @@ impl EvidenceItems {
             self.subjects.push(subject);
         } else {
             let texts = value_in_words(value);
-            self.subjects.extend(texts.iter().filter_map(|text| Subject::from_text(text)));
+            self.subjects
+                .extend(texts.iter().filter_map(|text| replaced.take(text).or_else(|| Subject::from_text(text))));
             self.texts.extend(texts);
         }
     }

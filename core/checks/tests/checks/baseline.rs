@@ -1,7 +1,7 @@
-use belay_checks::{Baseline, Finding, Verdict};
+use belay_checks::{Baseline, Bundle, Finding, Signer, Verdict, check};
 use serde_json::{Value, json};
 
-use crate::fixture::Fixture;
+use crate::fixture::{Fixture, knowledge, policy};
 
 #[test]
 fn a_baseline_knows_only_the_findings_from_which_it_was_written() {
@@ -70,6 +70,84 @@ fn evidence_from_a_repository_may_be_reworded() {
         let is_unreleased_rule = ["traefik-v2", "software-outdated"].contains(&name);
         assert!(today && (released || is_unreleased_rule), "{finding:?}");
     }
+}
+
+/// The finding of a rule after the project's bundle has replaced it with one whose evidence is only text.
+fn finding_of_bundle(rule: &str, evidence: &str, fixture: &Fixture) -> Finding {
+    let bundle = format!(
+        r#"belay = "knowledge/v1"
+        serial = 7
+        date = 2099-01-01
+        [[rule]]
+        id = "{rule}"
+        title = "Replaced"
+        severity = "warn"
+        scope = "cluster"
+        needs = "target"
+        when = "size(manifests) > 0"
+        evidence = '{evidence}'
+        means = "-"
+        fix = "-"
+        sources = ["https://example.com/"]
+        as_of = 2099-01-01"#
+    );
+    let (knowledge, _) = knowledge().clone().with(&Bundle::parse(&bundle).unwrap(), Signer::Project);
+    let findings = check(&fixture.facts(), &fixture.edge, &knowledge, &policy(vec![]));
+    findings.into_iter().find(|finding| finding.title == "Replaced").unwrap()
+}
+
+#[test]
+fn a_baseline_stays_valid_when_a_bundle_replaces_a_rule() {
+    let rules = [
+        ("api-gone", r#"users.files.filter(u, u.fate == "gone").map(u, u.seen)"#),
+        ("api-gone", r#"users.files.filter(u, u.fate == "gone").map(u, "In other words: " + u.seen)"#),
+        ("chart-excludes-target", "software.folder_refusing"),
+        ("chart-unjudged", "software.folder_unjudged"),
+        ("software-outdated", "software.folder_outdated"),
+    ];
+    for (name, evidence) in rules {
+        let rule = format!("belay-folder-{name}");
+        let mut fixture = Fixture::of(&format!("fixtures/folder-{name}-red.json"));
+        let embedded = fixture.finding(&rule).unwrap();
+        let replaced = finding_of_bundle(&rule, evidence, &fixture);
+        let [before_bundle, _] = baselines_of(&embedded, &fixture);
+        let [with_bundle, _] = baselines_of(&replaced, &fixture);
+        assert!(before_bundle.knows(&replaced, &fixture.facts()), "installed: {replaced:?}");
+        assert!(with_bundle.knows(&embedded, &fixture.facts()), "removed: {replaced:?}");
+
+        let (_, pointer, other) = OTHER_PROBLEMS.into_iter().find(|it| it.0 == name).unwrap();
+        *fixture.facts["manifests"][0].pointer_mut(pointer).unwrap() = json!(other);
+        let changed = finding_of_bundle(&rule, evidence, &fixture);
+        assert!(!before_bundle.knows(&changed, &fixture.facts()), "{changed:?}");
+    }
+}
+
+#[test]
+fn a_reworded_rule_does_not_confuse_two_objects_on_one_line() {
+    let rule = "belay-folder-chart-unjudged";
+    let mut fixture = Fixture::of("fixtures/folder-chart-unjudged-red.json");
+    let [baseline, _] = baselines_of(&fixture.finding(rule).unwrap(), &fixture);
+    let references = fixture.facts["manifests"][0]["chart_references"].as_array_mut().unwrap();
+    let mut added = references[0].clone();
+    added["name"] = json!("HelmRelease shop/added");
+    references.push(added);
+    let only_added = r#"software.folder_unjudged.filter(u, u.contains("added")).map(u, "In other words: " + u)"#;
+    let finding = finding_of_bundle(rule, only_added, &fixture);
+    assert!(finding.evidence.len() == 1 && !baseline.knows(&finding, &fixture.facts()), "{finding:?}");
+}
+
+#[test]
+fn a_released_baseline_covers_all_charts_of_a_list_that_it_knows() {
+    let references = |file: &'static str, names: &'static [&str]| {
+        move |it: &mut Value| {
+            let places = names.iter().map(|name| json!({ "file": file, "line": 2, "name": name, "template": false }));
+            it[0]["chart_references"] = places.collect();
+        }
+    };
+    let list = references("a/kustomization.yaml", &["`helmCharts`"]);
+    let entries = &["`helmCharts` entry rancher", "`helmCharts` entry longhorn"];
+    assert!(known_after("chart-unjudged", list, references("a/kustomization.yaml", entries))[1]);
+    assert!(!known_after("chart-unjudged", list, references("b/kustomization.yaml", entries))[1]);
 }
 
 #[test]

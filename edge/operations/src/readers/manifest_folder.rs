@@ -12,7 +12,7 @@ use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
 
 use belay_facts::{ErrorCode, FolderChart, ManifestFolder, UnreadFile, WorkloadImage, WrittenApi, WrittenPlace};
-use belay_manifests::{ChartFile, Templated, Written};
+use belay_manifests::{ChartFile, ListedChart, Templated, Written};
 use rustix::fs::{Mode, OFlags};
 
 use crate::error::Error;
@@ -201,12 +201,11 @@ impl Reading {
             Some("Chart.yaml") if !path.with_file_name("charts").is_dir() => "dependencies",
             _ => return,
         };
-        let has_list =
-            |line: &str| line.strip_prefix(key).and_then(|it| it.strip_prefix(':')).is_some_and(|it| it.trim() != "[]");
-        let found = text.lines().zip(1..).find(|(line, _)| has_list(line));
-        if let Some((_, line)) = found.filter(|_| self.chart_references.len() < MAX_UNREAD) {
-            let (file, name) = (self.shown_path(relative), format!("`{key}`"));
-            self.chart_references.push(WrittenPlace { file, line, name, template: false });
+        let file = self.shown_path(relative);
+        let room = MAX_UNREAD.saturating_sub(self.chart_references.len());
+        for ListedChart { name, line } in ListedChart::all(text, key).into_iter().take(room) {
+            let name = format!("`{key}` entry {name}").trim_end().to_owned();
+            self.chart_references.push(WrittenPlace { file: file.clone(), line, name, template: false });
         }
     }
 

@@ -154,6 +154,24 @@ fn another_object_in_a_known_file_is_new_also_with_a_baseline_of_an_earlier_vers
 }
 
 #[test]
+fn a_further_chart_in_a_known_list_is_new() {
+    for (file, key) in [("git/kustomization.yaml", "helmCharts"), ("git/Chart.yaml", "dependencies")] {
+        let dir = tempfile::tempdir().unwrap();
+        let check = |charts: &[&str], option| {
+            let entries: String = charts.iter().map(|name| format!("- name: {name}\n")).collect();
+            write(dir.path(), file, format!("{key}:\n{entries}"));
+            belay(dir.path(), &["check", TO[0], TO[1], "--manifests", "git", "--fail-on", "info", option, "known.json"])
+                .code
+        };
+        assert_eq!(check(&["db", "cache"], "--write-baseline"), 1, "{file}");
+        assert_eq!(check(&["cache", "db"], "--baseline"), 0, "{file}: reordered");
+        assert_eq!(check(&["cache"], "--baseline"), 0, "{file}: removed");
+        assert_eq!(check(&["db", "cache", "queue"], "--baseline"), 1, "{file}: added");
+        assert_eq!(check(&["db", "queue"], "--baseline"), 1, "{file}: replaced");
+    }
+}
+
+#[test]
 fn a_baseline_finds_a_new_object_in_a_list_on_one_line_and_in_another_checkout() {
     let object = |version, name| json!({ "apiVersion": version, "kind": "CronJob", "metadata": { "name": name } });
     let dir = tempfile::tempdir().unwrap();

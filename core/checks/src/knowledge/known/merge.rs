@@ -48,7 +48,8 @@ impl Knowledge {
             }
         }
         let removed_ids: BTreeSet<String> = bundle.withdrawn.iter().cloned().chain(bundle.ids()).collect();
-        self.rules.retain(|rule| !removed_ids.contains(&rule.id));
+        let removed_rules = self.rules.extract_if(.., |rule| removed_ids.contains(&rule.id));
+        self.replaced_rules.extend(removed_rules.filter(|rule| rule.needs_manifests));
         self.advisories.advisory.retain(|advisory| !advisory.names().any(|name| removed_ids.contains(name)));
         self.releases.hazard.retain(|hazard| !removed_ids.contains(&hazard.id));
         self.removed.lists.remove_ids(&removed_ids);

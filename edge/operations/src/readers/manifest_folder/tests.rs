@@ -177,12 +177,15 @@ fn directories_are_read_down_to_a_limit() {
 #[test]
 fn charts_that_kustomize_or_helm_would_download_are_named() {
     let folder = Folder::new()
-        .with("a/kustomization.yaml", "namespace: a\nhelmCharts:\n- name: rancher\n")
+        .with("a/kustomization.yaml", "namespace: a\nhelmCharts:\n- name: rancher\n- name: longhorn\n")
         .with("b/Chart.yaml", "name: b\r\nversion: 1.0.0\r\ndependencies:\r\n- name: rancher\r\n")
         .with("c/Chart.yaml", "name: c\ndependencies: []\n");
     let read = manifest_folder(&folder.path("")).unwrap();
     let named: Vec<(&str, u32)> = read.chart_references.iter().map(|it| (&*it.name, it.line)).collect();
-    assert_eq!(named, [("`helmCharts`", 2), ("`dependencies`", 3)]);
+    assert_eq!(
+        named,
+        [("`helmCharts` entry rancher", 3), ("`helmCharts` entry longhorn", 4), ("`dependencies` entry rancher", 4)]
+    );
 }
 
 #[test]
