@@ -56,18 +56,18 @@ impl ReleaseTally {
         let mut failed = Vec::new();
         let names: BTreeSet<(String, String)> = self.deployed.keys().chain(self.others.keys()).cloned().collect();
         for name in names {
-            let revisions = match (self.deployed.remove(&name), self.others.remove(&name)) {
+            let (newest, older_deployed) = match (self.deployed.remove(&name), self.others.remove(&name)) {
                 (Some(deployed), Some(other)) if other.labels.revision > deployed.labels.revision => {
                     (other, Some(deployed))
                 }
                 (Some(newest), _) | (None, Some(newest)) => (newest, None),
                 (None, None) => continue,
             };
-            let (Revision { labels, created_unix, content }, deployed) = revisions;
+            let Revision { labels, created_unix, content: newest_content } = newest;
             // Helm upgrades from the deployed revision, and not from a later one that has failed (`pkg/action/upgrade.go`).
-            let (revision, content) = match deployed {
+            let (revision, content) = match older_deployed {
                 Some(deployed) if labels.status != "uninstalled" => (deployed.labels.revision, deployed.content),
-                _ => (labels.revision, content),
+                _ => (labels.revision, newest_content),
             };
             let (apis, chart) = content.map(|content| (content.apis, content.chart)).unzip();
             if let Some(chart) = chart.flatten() {
@@ -79,7 +79,8 @@ impl ReleaseTally {
             }
             let is_old = created_unix.is_none_or(|created| now_unix.abs_diff(created) >= STUCK_AFTER_SECONDS);
             let is_pending = labels.status.starts_with("pending-");
-            // A job marks a pending release as failed before it retries. An upgrade may start a second job just then.
+            // A release that is stuck in `pending-*` counts as failed, because K3s' helm-install job marks it as failed before it retries.
+            // A recent one may still be in progress.
             let has_failed = if is_pending { is_old } else { HelmRelease::counts_as_failed(&labels.status) };
             if has_failed {
                 failed.push(labels.clone());

@@ -4,7 +4,7 @@ use belay_engine::EndState;
 use belay_plan::Goal;
 
 use crate::model::{NodeReport, Report};
-use crate::next_steps::{VERIFY_K3S, next_for_node, next_for_sites, on_same_nodes, where_to_look};
+use crate::next_steps::{VERIFY_K3S, next_for_node, next_for_unavailable_route, on_same_nodes, where_to_look};
 use crate::verdict::{ended_after_stop, how_it_was_undone, operation, state_after_rollback};
 use crate::{count, names, reboot_verdict};
 
@@ -94,5 +94,5 @@ fn next_for_worst_node(report: &Report) -> Vec<String> {
     let hint = turn.and_then(|turn| turn.fault.as_ref()?.hint.clone());
     let continue_step = format!("{when}continue, {BEFORE_COMMAND}{}", with_node_options(vec![command]).concat());
     let log = if was_stopped_on_purpose { None } else { where_to_look(worst) };
-    [next_for_sites(worst), hint, log, Some(continue_step)].into_iter().flatten().collect()
+    [next_for_unavailable_route(worst), hint, log, Some(continue_step)].into_iter().flatten().collect()
 }

@@ -28,21 +28,21 @@ fn datastore_impact(report: &Report) -> String {
     };
     let Some(first) = report.nodes.first() else { return String::new() };
     if let Some(lost) = report.lost() {
-        return lost.given_up_sentence().unwrap_or_else(|| discarded(lost));
+        return lost.restore_sentence().unwrap_or_else(|| discarded(lost));
     }
     let replaces_data = |kind| matches!(kind, Some(StepKind::PutBack | StepKind::Restore | StepKind::ExchangeRows));
-    let data_replacements =
-        || report.steps().filter(|step| replaces_data(step.kind) && step.state != StepOutcome::NotReached);
-    // `all` is also true if no step has tried to replace the data.
+    let mut attempts = report.steps().filter(|step| replaces_data(step.kind) && step.state != StepOutcome::NotReached);
+    // No step has tried to replace the data, or each one was refused.
+    let has_same_data = attempts.all(was_refused);
     match report.state() {
         _ if report.goal == Goal::Backup => backup_data(first),
         Some(EndState::Unchanged) if !report.is_halted() => "Unchanged".to_owned(),
         Some(EndState::Unchanged) => untouched.to_owned(),
-        Some(EndState::Committed | EndState::Restored) if data_replacements().all(was_refused) => untouched.to_owned(),
+        Some(EndState::Committed | EndState::Restored) if has_same_data => untouched.to_owned(),
         Some(EndState::Committed | EndState::Restored) => {
             "The earlier datastore was restored; the discarded writes are not known".to_owned()
         }
-        _ if data_replacements().all(was_refused) => unfinished(first),
+        _ if has_same_data => unfinished(first),
         _ => format!("The datastore was being restored; Belay has deleted neither version{}", backup_note(first)),
     }
 }
@@ -69,10 +69,10 @@ fn backup_data(report: &NodeReport) -> String {
 
 /// The data impact of a run that did not finish. The watchdog may have rolled back without this journal showing it.
 fn unfinished(report: &NodeReport) -> String {
-    let is_unwatched = matches!(report.state(), None | Some(EndState::Abandoned));
+    let is_outcome_unknown = matches!(report.state(), None | Some(EndState::Abandoned));
     let has_copy = matches!(report.way_back.class, RollbackMode::Keep | RollbackMode::Binary)
         && report.begun(StepKind::SaveRollbackCopy).is_some();
-    if is_unwatched && has_copy && report.begun(StepKind::Start).is_some() {
+    if is_outcome_unknown && has_copy && report.begun(StepKind::Start).is_some() {
         return "Intact up to the restart. A rollback may discard later writes".to_owned();
     }
     format!("Nothing was discarded{}", backup_note(report))
@@ -91,7 +91,9 @@ fn discarded(lost: &Lost) -> String {
         (true, _, more) => {
             format!("Writes to {} and {}", yours_counted(yours), count(more, "unlisted object", "unlisted objects"))
         }
-        (false, ..) => "Writes since the restart could not all be listed, and".to_owned(),
+        (false, ..) => {
+            return "Writes since the restart could not all be listed, and were discarded; a copy is kept".to_owned();
+        }
     };
     format!("{what} were discarded; a copy is kept")
 }

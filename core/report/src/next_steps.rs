@@ -31,14 +31,15 @@ pub(crate) fn on_same_nodes(
     let mut steps = nodes.iter().flat_map(|node| &node.steps);
     let drain = steps.find(|step| step.kind == Some(StepKind::Drain)).and_then(|step| step.deadline);
     let drain = drain.map(|within| format!(" --drain={within}")).unwrap_or_default();
-    let complete = |part: &str| match part.strip_prefix("belay ").map(|rest| rest.split_once(' ').unwrap_or((rest, "")))
-    {
-        Some(("backup" | "prune" | "restore", "")) => format!("{part}{node}"),
-        Some(("restore", _)) => format!("{part}{node}{without}"),
-        Some(("plan" | "upgrade", _)) => format!("{part}{node}{without}{drain}"),
-        _ => part.to_owned(),
-    };
-    next.iter().map(|line| line.split('`').map(complete).collect::<Vec<_>>().join("`")).collect()
+    // Commands are quoted with backticks. The text between them is left unchanged.
+    let with_options =
+        |part: &str| match part.strip_prefix("belay ").map(|rest| rest.split_once(' ').unwrap_or((rest, ""))) {
+            Some(("backup" | "prune" | "restore", "")) => format!("{part}{node}"),
+            Some(("restore", _)) => format!("{part}{node}{without}"),
+            Some(("plan" | "upgrade", _)) => format!("{part}{node}{without}{drain}"),
+            _ => part.to_owned(),
+        };
+    next.iter().map(|line| line.split('`').map(with_options).collect::<Vec<_>>().join("`")).collect()
 }
 
 pub(crate) fn next_for_node(report: &NodeReport) -> Vec<String> {
@@ -47,7 +48,8 @@ pub(crate) fn next_for_node(report: &NodeReport) -> Vec<String> {
         next.insert(0, VERIFY_K3S.to_owned());
     }
     next.extend(next_for_external_datastore(report));
-    if let Some(route_advice) = next_for_sites(report) {
+    if let Some(route_advice) = next_for_unavailable_route(report) {
+        // After a rollback that the user requested, the usual advice is that nothing is left to do. That is wrong while a route is down.
         if report.turn.as_ref().is_some_and(|turn| turn.asked) {
             next.clear();
         }
@@ -75,7 +77,7 @@ fn snapshot_of_external_etcd(report: &NodeReport) -> Option<&str> {
 }
 
 /// What to do about a route that is still down after the rollback.
-pub(crate) fn next_for_sites(report: &NodeReport) -> Option<String> {
+pub(crate) fn next_for_unavailable_route(report: &NodeReport) -> Option<String> {
     if report.state() != Some(EndState::Restored) {
         return None;
     }
@@ -121,7 +123,7 @@ fn next_for_run(report: &NodeReport) -> Vec<String> {
             };
             vec![format!("{NOTHING_TO_DO}{undo_hint}")]
         }
-        // Only `belay rollback` itself can tell whether several servers can still be rolled back.
+        // Offer a preview, but promise no rollback: with several servers, only `belay rollback` can tell whether one is still possible.
         EndState::Committed if report.left_open.is_empty() && can_roll_back_later(report) => {
             vec![format!("{NOTHING_TO_DO} To preview a rollback: `belay rollback {run}`")]
         }

@@ -36,7 +36,7 @@ pub struct Earlier {
     pub name: String,
     /// Whether the configuration sets that name. Otherwise it is the hostname of the machine.
     pub named: bool,
-    /// All nodes in its cluster. Belay uses this list while the API is unavailable.
+    /// The same nodes as `nodes`, with their roles and addresses. Belay uses this list while the API is unavailable.
     pub machines: Vec<EarlierNode>,
     /// The members of etcd: the name of the node, and the address that the machine must still have.
     pub members: Vec<(String, String)>,

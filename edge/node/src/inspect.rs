@@ -6,7 +6,7 @@ use belay_facts::{NodeFacts, Span, Unread};
 use belay_wire::{Credentials, Inspection, Reply, Request};
 use tokio::time::Instant;
 
-use crate::without_root::{is_denied, without_root};
+use crate::without_root::{is_denied, remove_facts_that_need_root};
 use crate::{Link, LinkError, certificates};
 
 /// How long the helper may take to read all facts of a node. The integrity check of a large database takes longest.
@@ -73,9 +73,9 @@ impl Link {
             }
         }
         node.certificates = if files.is_empty() { None } else { Some(found) };
-        // A local helper runs as the same user as this process, so this process can find out what the helper may not
-        // read.
-        let unread = without_root(&mut node, &|path| !self.is_local() || is_denied(path));
+        // This matters only if the helper did not run as root. A local helper has the user of this process, which can therefore test
+        // each path. For a remote one, assume that every path is denied.
+        let unread = remove_facts_that_need_root(&mut node, &|path| !self.is_local() || is_denied(path));
         if !unread.is_empty() {
             let facts: Vec<&str> = unread.iter().map(|unread| unread.fact.as_str()).collect();
             notes.push(format!("without root: {}", facts.join(", ")));

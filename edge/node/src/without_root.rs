@@ -26,7 +26,7 @@ const FIX: &str = "Run it as root: `sudo belay …`.";
 
 /// Returns the facts that a helper without root could not read, and removes their misleading values from `node`.
 /// `denied` says whether the helper may not read a path.
-pub(crate) fn without_root(node: &mut NodeFacts, denied: &dyn Fn(&Path) -> bool) -> Vec<Unread> {
+pub(crate) fn remove_facts_that_need_root(node: &mut NodeFacts, denied: &dyn Fn(&Path) -> bool) -> Vec<Unread> {
     if node.helper.uid == 0 || node.role == NodeRole::None {
         return Vec::new();
     }

@@ -47,7 +47,7 @@ pub fn markdown(report: &Report) -> String {
     }
     if let Some(lost) = report.lost() {
         let (named, more) = lost.first(MAX_OBJECTS);
-        let what = if lost.given_up { "Your objects that changed" } else { "Discarded writes to your objects" };
+        let what = if lost.is_from_restore { "Your objects that changed" } else { "Discarded writes to your objects" };
         let none = if named.is_empty() && more == 0 { " none" } else { "" };
         let _ = writeln!(out, "\n{what}:{none}\n");
         for object in named {

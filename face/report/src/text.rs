@@ -42,7 +42,7 @@ fn details(report: &Report, style: Style) -> String {
         }
     };
     out.push_str(&lost_objects(report.lost(), style));
-    let discarded = report.lost().filter(|lost| !lost.given_up && (!lost.complete || !lost.objects.is_empty()));
+    let discarded = report.lost().filter(|lost| !lost.is_from_restore && (!lost.complete || !lost.objects.is_empty()));
     out.extend(
         discarded.map(|lost| {
             style.paragraph(Mark::Known, &format!("The discarded datastore is kept in {}", lost.abandoned))
@@ -198,6 +198,6 @@ fn lost_objects(lost: Option<&Lost>, style: Style) -> String {
     if more > 0 {
         named.push(format!("and {more} more"));
     }
-    let what = if lost.is_some_and(|lost| lost.given_up) { "Your objects" } else { "Discarded writes" };
+    let what = if lost.is_some_and(|lost| lost.is_from_restore) { "Your objects" } else { "Discarded writes" };
     style.paragraph(Mark::Unsure, &format!("{what}: {}", named.join(" · ")))
 }

@@ -20,8 +20,8 @@ pub struct Lost {
     /// The path of the directory with the discarded data, or its table in an external database.
     pub abandoned: String,
     /// A restore discarded the objects, as the user wanted.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub given_up: bool,
+    #[serde(rename = "given-up", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_from_restore: bool,
     /// `false` if the discarded datastore could not be read completely.
     #[serde(rename(deserialize = "lost-complete"))]
     pub complete: bool,
@@ -75,13 +75,13 @@ impl SavedObjects {
 impl Lost {
     /// Describes what a restore has done to the objects, and where the replaced data is kept.
     #[must_use]
-    pub fn given_up_sentence(&self) -> Option<String> {
+    pub fn restore_sentence(&self) -> Option<String> {
         let effects = restore_effects(
             &self.objects,
             self.unlisted,
             self.present_lost || !self.complete && self.objects.is_empty(),
         );
-        self.given_up.then(|| {
+        self.is_from_restore.then(|| {
             format!(
                 "{}. A copy of the replaced data is kept in {}.",
                 crate::wording::capitalised(&effects),
@@ -101,7 +101,7 @@ impl Lost {
     /// What a restore does to the object, or what the rolled-back version had done to it.
     #[must_use]
     pub fn word_for(&self, object: &LostObject) -> String {
-        if self.given_up {
+        if self.is_from_restore {
             format!("{}:", object.change.effect_of_restore())
         } else {
             object.change.to_string().replace('-', " ")
@@ -191,7 +191,7 @@ impl Report {
 /// objects that the restore discarded.
 pub(super) fn lost(steps: &[StepReport], was_rolled_back: bool) -> Option<Lost> {
     let proof_of = |kind| steps.iter().find(|step| step.kind == Some(kind)).and_then(StepReport::proof);
-    let (proof, given_up) = match proof_of(StepKind::PutBack) {
+    let (proof, is_from_restore) = match proof_of(StepKind::PutBack) {
         Some(proof) => (proof, false),
         None if !was_rolled_back => (proof_of(StepKind::Restore)?, true),
         None => return None,
@@ -200,7 +200,7 @@ pub(super) fn lost(steps: &[StepReport], was_rolled_back: bool) -> Option<Lost> 
     lost.objects.iter_mut().for_each(|object| object.by = Some(object.author()));
     let table = steps.iter().find_map(StepReport::proof_of::<ExchangeRows>).map(|proof| proof.before);
     let abandoned = table.map_or_else(|| lost.abandoned.clone(), |table| format!("the table {table} of the database"));
-    Some(Lost { given_up, abandoned, ..lost })
+    Some(Lost { is_from_restore, abandoned, ..lost })
 }
 
 /// The fallback for a step result that cannot be read, because a helper of another version wrote it. The list is marked as incomplete,

@@ -29,7 +29,8 @@ use crate::files::tree;
 use crate::files::tree::{partial_path, size_of};
 use crate::node::step::Step;
 
-/// Stores a complete backup at `path`, or nothing. Its datastore holds at least the revision that was `seen`.
+/// Stores a complete backup at `path`, or nothing. Its datastore contains at least `request.seen`, the highest revision
+/// that the API had confirmed.
 pub(crate) fn back_up(step: &mut Step<'_>, path: &Path, request: Backup) -> Result<BackedUp, Fault> {
     let partial = partial_path(path);
     tree::remove_tree(&partial)?;
@@ -95,8 +96,9 @@ fn take_backup(step: &mut Step<'_>, to: &Path, Backup { seen: confirmed, reason 
         }
     }
     let _priority = LowPriority::enter(step.places);
-    // Skip this check in mode `aside`. Such a run never rolls back to this backup, and it is restoring because writes were lost: an API
-    // server still reports its last revision after another server has created an empty table.
+    // The copy must contain every revision that the API confirmed. A restore in mode `aside` is exempt: it never rolls back to this
+    // backup, and the datastore may have lost those writes. For example, a running API server still reports its last revision after
+    // its external database was emptied.
     if confirmed > 0 && !step.is_aside_mode() {
         let revision = Datastore::unproven(&datastore, step.target().datastore).and_then(|read| read.revision());
         require_confirmed("the backup", revision.attempt(|| "the stored datastore could not be reopened")?, confirmed)?;

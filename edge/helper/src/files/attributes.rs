@@ -41,7 +41,7 @@ pub(crate) fn copy_xattrs(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Removes the extended attributes that `from` has lost since it was copied to `to`. SELinux lets no file lose its label.
-pub(crate) fn remove_lost_xattrs(from: &Path, to: &Path) -> io::Result<()> {
+pub(crate) fn remove_extra_xattrs(from: &Path, to: &Path) -> io::Result<()> {
     let wanted = xattr_names(from)?;
     let lost = xattr_names(to)?.into_iter().filter(|name| !wanted.contains(name) && !name.starts_with(b"security."));
     lost.into_iter().try_for_each(|name| Ok(lremovexattr(to, name.as_slice())?))

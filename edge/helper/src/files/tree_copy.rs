@@ -11,7 +11,7 @@ use belay_journal::{crash_point, durable};
 use belay_wire::Fault;
 use rustix::fs::ioctl_ficlone;
 
-use crate::files::attributes::{copy_attributes, remove_lost_xattrs};
+use crate::files::attributes::{copy_attributes, remove_extra_xattrs};
 use crate::files::blocks::{self, Mode, Updated};
 use crate::files::fault::{Attempt as _, failed, refused};
 use crate::files::optional::if_exists;
@@ -85,7 +85,8 @@ impl<'a> TreeCopy<'a> {
             kind.is_dir() && old.is_dir() || kind.is_file() && !is_linked && old.is_file() && old.nlink() == 1
         };
         let is_reused = if_exists(fs::symlink_metadata(to)).attempt(what)?.is_some_and(|old| can_reuse(&old));
-        if is_reused { remove_lost_xattrs(from, to) } else { remove(to) }.attempt(what)?;
+        let cleared = if is_reused { remove_extra_xattrs(from, to) } else { remove(to) };
+        cleared.attempt(what)?;
         if kind.is_dir() {
             if !is_reused {
                 // Only root may enter the copy until its own mode is set at the end: `state.db` has mode 0644, and only
@@ -166,7 +167,8 @@ fn write_file(from: &Path, to: &Path, exists: bool, mode: Mode, progress: &mut d
         false => OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(to)?,
     };
     let is_shared = !exists && ioctl_ficlone(&copy, &original).is_ok();
-    // A reflink has no pages in the cache. Comparing it while K3s runs brings them there for the comparison after the stop.
+    // A new reflink equals its original, so the exact copy skips the comparison. The other modes read it: for its digest, or to fill
+    // the page cache while K3s still runs, which shortens the comparison after the stop.
     let updated = if is_shared && mode == Mode::Exact {
         let length = copy.metadata()?.len();
         progress(length);

@@ -34,12 +34,12 @@ impl Effect for ExchangeRows {
 
     fn act(&self, step: &mut Step<'_>) -> Result<RowsProof, Fault> {
         let run = step.run();
-        let (Some(loaded), Some(rebuilt), Some(together)) = (&run.loaded, &run.rebuilt, &run.together) else {
+        let (Some(loaded), Some(rebuilt), Some(restore)) = (&run.loaded, &run.rebuilt, &run.together) else {
             return Err(refused("no rows were loaded for this run"));
         };
         let row_count = loaded.rows;
         let backup_revision = rebuilt.revision;
-        let min_revision = together.revision;
+        let min_revision = restore.revision;
         let exchange = exchange_of(step)?;
         step.channel.progress("replacing the rows", 0, 0);
         let revision = exchange.exchange(
@@ -53,7 +53,7 @@ impl Effect for ExchangeRows {
         let _ = durable::remove(&scratch_of_rows(step));
         let _ = serde_json::to_vec(&discarded).map(|json| durable::replace(&step.restore_lost_list(), &json, 0o600));
         save_lost_values(step.places, &step.mutation.run, &discarded);
-        Ok(RowsProof { before: exchange.before, revision })
+        Ok(RowsProof { before: exchange.replaced_table, revision })
     }
 
     fn remembered(run: &NodeRun, proof: &RowsProof) -> bool {
@@ -63,11 +63,13 @@ impl Effect for ExchangeRows {
 
 /// The objects that were written after the backup, which has this revision.
 fn discarded_objects(step: &Step<'_>, exchange: &Exchange, revision: u64) -> Result<Lost, Fault> {
-    let (scratch, kind, what) = (scratch_of_rows(step), step.target().datastore, || "the rows could not be compared");
+    let scratch = scratch_of_rows(step);
+    let kind = step.target().datastore;
+    let what = || "the rows could not be compared";
     durable::remove(&scratch).attempt(what)?;
-    exchange.save_before(&scratch, step.mutation.deadline.duration().saturating_sub(step.begun.elapsed()) / 2)?;
-    let (earlier, present) = (Datastore::unproven(&stored_rows(step)?, kind), Datastore::unproven(&scratch, kind));
-    let present = present.attempt(what)?;
-
-    compare(&earlier.attempt(what)?, Since::copied(revision), &present).attempt(what)
+    exchange
+        .save_replaced_rows(&scratch, step.mutation.deadline.duration().saturating_sub(step.begun.elapsed()) / 2)?;
+    let backup_rows = Datastore::unproven(&stored_rows(step)?, kind).attempt(what)?;
+    let replaced_rows = Datastore::unproven(&scratch, kind).attempt(what)?;
+    compare(&backup_rows, Since::copied(revision), &replaced_rows).attempt(what)
 }

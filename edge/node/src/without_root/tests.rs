@@ -22,7 +22,7 @@ fn names(unread: &[Unread]) -> Vec<&str> {
 #[test]
 fn facts_read_by_root_stay_as_they_are() {
     let mut node = node_read_by(0);
-    assert_eq!(without_root(&mut node, &|_| true), []);
+    assert_eq!(remove_facts_that_need_root(&mut node, &|_| true), []);
     assert_eq!(node, node_read_by(0));
 }
 
@@ -32,7 +32,7 @@ fn facts_from_denied_directories_are_unread_instead_of_empty() {
     let mut node = node_read_by(1000);
     node.certificates = Some(Vec::new());
     node.encryption = Some(EncryptionFacts { providers: Vec::new(), stage: String::new() });
-    let unread = without_root(&mut node, &|path| path.starts_with("/none/k3s/server"));
+    let unread = remove_facts_that_need_root(&mut node, &|path| path.starts_with("/none/k3s/server"));
     let named = names(&unread);
     for fact in [
         "node.datastore",
@@ -66,7 +66,7 @@ fn without_the_whole_configuration_the_data_directory_is_unknown() {
     let environment = "/etc/systemd/system/k3s.service.env";
     let mut node = node_read_by(1000);
     node.config.unreadable.push(format!("{environment}: Permission denied (os error 13)"));
-    let unread = without_root(&mut node, &|path| path == Path::new(environment));
+    let unread = remove_facts_that_need_root(&mut node, &|path| path == Path::new(environment));
     let named = names(&unread);
     assert!(["node.config", "node.datastore", "node.disks.data"].iter().all(|fact| named.contains(fact)), "{named:?}");
     assert!(node.datastore.is_none() && !node.disks.contains_key("data") && node.disks.contains_key("binary"));
@@ -76,7 +76,7 @@ fn without_the_whole_configuration_the_data_directory_is_unknown() {
 
     // For a helper without root, a denied directory of drop-ins looks like a missing one.
     let mut node = node_read_by(1000);
-    let unread = without_root(&mut node, &|path| path == Path::new("/etc/rancher/k3s/config.yaml.d"));
+    let unread = remove_facts_that_need_root(&mut node, &|path| path == Path::new("/etc/rancher/k3s/config.yaml.d"));
     assert!(names(&unread).contains(&"node.config"), "{unread:?}");
     assert_eq!(node.config.unreadable, ["/etc/rancher/k3s/config.yaml.d: needs root"]);
 }
@@ -85,7 +85,7 @@ fn without_the_whole_configuration_the_data_directory_is_unknown() {
 fn nothing_is_unread_on_a_machine_without_k3s() {
     let mut node = node_read_by(1000);
     node.role = NodeRole::None;
-    assert_eq!(without_root(&mut node, &|_| true), []);
+    assert_eq!(remove_facts_that_need_root(&mut node, &|_| true), []);
 }
 
 #[test]

@@ -42,10 +42,10 @@ pub async fn save_lost_objects(context: &Context, node: Option<&Destination>, re
 }
 
 /// Finds the objects that were deleted with their CRD or Helm release, and saves those that are still missing. `None` if there
-/// is nothing to compare with, or if the user has asked for other data.
+/// is nothing to compare with, or if a restore has discarded objects on purpose.
 pub async fn save_vanished_objects(context: &Context, dir: &RunDir, report: &Report) -> Option<Vanished> {
     let is_unchanged = report.state() == Some(EndState::Unchanged) && !report.is_halted();
-    if is_unchanged || report.end.is_none() || report.lost().is_some_and(|lost| lost.given_up) {
+    if is_unchanged || report.end.is_none() || report.lost().is_some_and(|lost| lost.is_from_restore) {
         return None;
     }
     let plan = dir.plan().ok()?;
@@ -62,8 +62,8 @@ pub async fn save_vanished_objects(context: &Context, dir: &RunDir, report: &Rep
         missing().map(|it| Stored { name: it.display(), resource: &it.resource, value: values.get(&it.key) });
     let saved = save(context, (node, &api), &format!("{}-vanished", report.run), stored_objects.collect()).await;
     let saved = saved.unwrap_or_else(|error| unsaved(missing().map(|it| it.display()), &error));
-    let saved = missing().next().map(|_| saved);
-    Some(Vanished { unknown: None, objects: vanished, unlisted, saved })
+    let is_any_missing = missing().next().is_some();
+    Some(Vanished { unknown: None, objects: vanished, unlisted, saved: is_any_missing.then_some(saved) })
 }
 
 fn unsaved(names: impl Iterator<Item = String>, error: &Error) -> SavedObjects {

@@ -9,28 +9,28 @@ use crate::{count, date_and_time, size};
 pub(super) fn lost(report: &NodeReport) -> Markup {
     let content = report.lost.as_ref().map(|lost| {
         html! {
-            @if lost.given_up {
-                p { (lost.given_up_sentence().unwrap_or_default()) }
+            @if lost.is_from_restore {
+                p { (lost.restore_sentence().unwrap_or_default()) }
             } @else if !lost.complete {
                 p.alarm { "The discarded datastore could not be read completely, so this list is incomplete." }
             }
             @if lost.objects.is_empty() {
-                @if lost.complete { p { "Only heartbeats were written " @if lost.given_up { "since then." } @else { "after the restart." } } }
+                @if lost.complete { p { "Only heartbeats were written " @if lost.is_from_restore { "since then." } @else { "after the restart." } } }
             } @else {
-                @if !lost.given_up { p { (lost.counted()) "." } }
+                @if !lost.is_from_restore { p { (lost.counted()) "." } }
                 @for says in belay_report_model::describe_consequences(&lost.objects) { p.alarm { (says) } }
                 (objects(lost, Author::User))
                 @if lost.by(Author::System).next().is_some() {
                     details.more { summary { "Written by K3s, its controllers or Belay" } (objects(lost, Author::System)) }
                 }
                 @if lost.unlisted > 0 {
-                    p { "And " (lost.unlisted) " more, listed in " code { @if lost.given_up { "left.json" } @else { "lost.json" } } " beside the run's journal on the node." }
+                    p { "And " (lost.unlisted) " more, listed in " code { @if lost.is_from_restore { "left.json" } @else { "lost.json" } } " beside the run's journal on the node." }
                 }
             }
             (lost_details(lost))
         }
     });
-    if report.lost.as_ref().is_some_and(|lost| lost.given_up) {
+    if report.lost.as_ref().is_some_and(|lost| lost.is_from_restore) {
         return section("lost", "What the restore changed", "", content);
     }
     let lead = "These writes were made while the new version ran. The rollback discarded them, and a copy is kept on the node.";

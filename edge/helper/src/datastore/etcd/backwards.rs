@@ -15,6 +15,8 @@ pub(super) fn each_live(bolt: &Bolt, keys: &Bucket, each: &mut dyn FnMut(&[u8], 
     let mut walk = Walk { bolt, left: bolt.meta.pages, last: Vec::new(), spare: Vec::new(), ahead: Vec::new() };
     let first = bolt.first_page(keys)?;
     walk.page(&first, 0, &mut |revision_key, record| {
+        // A revision key has 8 bytes of main revision, `_`, 8 bytes of sub-revision, and `t` if the record is a deletion.
+        let is_tombstone = revision_key.get(17) == Some(&b't');
         if be_u64(revision_key, 0).is_none() || be_u64(revision_key, 9).is_none() {
             return;
         }
@@ -26,8 +28,8 @@ pub(super) fn each_live(bolt: &Bolt, keys: &Bucket, each: &mut dyn FnMut(&[u8], 
                 _ => {}
             }
         }
-        // etcdutl raises the revision by writing a record without a key.
-        if !key.is_empty() && newest.is_first(key) && revision_key.get(17) != Some(&b't') {
+        // etcdutl raises the revision by writing a record without a key. A tombstone must also mark its key as seen.
+        if !key.is_empty() && newest.is_first(key) && !is_tombstone {
             each(key, value);
         }
     })
@@ -46,8 +48,8 @@ struct Walk<'a> {
 
 #[derive(Default)]
 struct Ahead {
-    first: u64,
-    length: usize,
+    first_page: u64,
+    valid_bytes: usize,
     bytes: Vec<u8>,
 }
 
@@ -90,8 +92,9 @@ impl Walk<'_> {
             self.ahead.resize_with(depth + 1, Ahead::default);
         }
         let Some(ahead) = self.ahead.get_mut(depth) else { return self.bolt.page_into(id, buffer) };
-        let mut begin = id.checked_sub(ahead.first).and_then(|pages| usize::try_from(pages.checked_mul(size)?).ok());
-        if begin.is_none_or(|begin| begin >= ahead.length) {
+        let mut offset =
+            id.checked_sub(ahead.first_page).and_then(|pages| usize::try_from(pages.checked_mul(size)?).ok());
+        if offset.is_none_or(|offset| offset >= ahead.valid_bytes) {
             let is_adjacent = |back: &u64| {
                 let child = usize::try_from(*back).ok().and_then(|back| parent.part(index.checked_sub(back)?));
                 matches!(child, Some(Part::Child(child)) if child.checked_add(*back) == Some(id))
@@ -100,14 +103,14 @@ impl Walk<'_> {
             if preceding_pages == 0 {
                 return self.bolt.page_into(id, buffer);
             }
-            ahead.first = id - preceding_pages;
-            ahead.length = self.bolt.run(ahead.first, preceding_pages + 1, &mut ahead.bytes)?;
-            begin = usize::try_from(preceding_pages * size).ok();
+            ahead.first_page = id - preceding_pages;
+            ahead.valid_bytes = self.bolt.read_pages(ahead.first_page, preceding_pages + 1, &mut ahead.bytes)?;
+            offset = usize::try_from(preceding_pages * size).ok();
         }
-        let bytes = begin.and_then(|begin| ahead.bytes.get(begin..begin + usize::try_from(size).ok()?));
+        let bytes = offset.and_then(|offset| ahead.bytes.get(offset..offset + usize::try_from(size).ok()?));
         let mut content = buffer;
         content.clear();
         content.extend_from_slice(bytes.unwrap_or_default());
-        self.bolt.whole(id, content)
+        self.bolt.with_overflow_pages(id, content)
     }
 }

@@ -156,13 +156,13 @@ impl Bolt {
 
     /// Reads page `id`, reusing `buffer`.
     pub(super) fn page_into(&self, id: u64, mut buffer: Vec<u8>) -> Result<Page, BoltError> {
-        let length = self.run(id, 1, &mut buffer)?;
+        let length = self.read_pages(id, 1, &mut buffer)?;
         buffer.truncate(length);
-        self.whole(id, buffer)
+        self.with_overflow_pages(id, buffer)
     }
 
     /// Reads `count` consecutive pages into the start of `buffer`, and returns their length in bytes.
-    pub(super) fn run(&self, first: u64, count: u64, buffer: &mut Vec<u8>) -> Result<usize, BoltError> {
+    pub(super) fn read_pages(&self, first: u64, count: u64, buffer: &mut Vec<u8>) -> Result<usize, BoltError> {
         let size = self.meta.page_size;
         if first < 2 || first.saturating_add(count) > self.meta.pages {
             return Err(self.damaged(first, "is not one of the pages in use"));
@@ -181,7 +181,7 @@ impl Bolt {
     }
 
     /// Completes the page that starts with `content` by reading its overflow pages.
-    pub(super) fn whole(&self, id: u64, mut content: Vec<u8>) -> Result<Page, BoltError> {
+    pub(super) fn with_overflow_pages(&self, id: u64, mut content: Vec<u8>) -> Result<Page, BoltError> {
         let size = self.meta.page_size;
         let more = u64::from(le_u32(&content, 12).unwrap_or(0));
         if more > 0 {

@@ -21,14 +21,14 @@ const CLOSING: Duration = Duration::from_secs(10);
 pub(crate) struct Exchange {
     sql: Sql,
     pub new: String,
-    pub before: String,
+    pub replaced_table: String,
 }
 
 impl Exchange {
     pub(crate) fn of_run(places: &NodePaths, unit: &str, run: &str) -> Result<Self, Fault> {
         let name = run.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
         let sql = Sql::of(places, &Installation::of_unit(places, unit)?, run)?;
-        Ok(Self { sql, new: format!("kine_new_{name}"), before: format!("kine_before_{name}") })
+        Ok(Self { sql, new: format!("kine_new_{name}"), replaced_table: format!("kine_before_{name}") })
     }
 
     /// Fills the new table from a backup file, discarding anything left by an earlier attempt. Returns the number of rows.
@@ -46,7 +46,7 @@ impl Exchange {
     }
 
     pub(crate) fn is_done(&self) -> Result<bool, Fault> {
-        self.sql.has(&self.before)
+        self.sql.has(&self.replaced_table)
     }
 
     pub(crate) fn ensure_no_kine(&self) -> Result<(), Fault> {
@@ -84,7 +84,7 @@ impl Exchange {
     ) -> Result<u64, Fault> {
         let (sql, new) = (&self.sql, self.sql.dialect.table(&self.new));
         sql.ask("be reached", &sql.dialect.end_own_sessions(), QUERY_TIMEOUT)?;
-        if sql.has(&self.before)? && !sql.has(&self.new)? {
+        if sql.has(&self.replaced_table)? && !sql.has(&self.new)? {
             return sql.revision(KINE);
         }
         self.ensure_no_kine()?;
@@ -102,7 +102,7 @@ impl Exchange {
         );
         sql.ask("raise the revision", &insert_gap_row, QUERY_TIMEOUT)?;
         crash_point(format_args!("raised the revision of the rows"));
-        sql.ask("replace the rows", &sql.dialect.exchange(&self.new, &self.before, revision), within)?;
+        sql.ask("replace the rows", &sql.dialect.exchange(&self.new, &self.replaced_table, revision), within)?;
         crash_point(format_args!("exchanged the rows"));
         match sql.revision(KINE)? {
             found if found == revision => Ok(revision),
@@ -113,7 +113,7 @@ impl Exchange {
     }
 
     /// Copies the rows from before the exchange to a SQLite file.
-    pub(crate) fn save_before(&self, to: &Path, within: Duration) -> Result<(), Fault> {
-        rows::save(&self.sql, &self.before, to, within, &mut |_| {})
+    pub(crate) fn save_replaced_rows(&self, to: &Path, within: Duration) -> Result<(), Fault> {
+        rows::save(&self.sql, &self.replaced_table, to, within, &mut |_| {})
     }
 }
