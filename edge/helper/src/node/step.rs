@@ -200,6 +200,11 @@ impl Step<'_> {
         self.relocated_dir().unwrap_or_else(|| self.data_dir()).join(format!(".belay-reserve-{}", self.mutation.run))
     }
 
+    /// The scratch data directory for the extraction. It is in the file system of the real one, so that its content can be moved there.
+    pub(crate) fn extraction_scratch(&self) -> PathBuf {
+        self.program_dir().join(format!(".belay-extract-{}", self.mutation.run))
+    }
+
     /// Where an air-gap archive is stored while it is imported. In `agent/images`, K3s would import it again at every start.
     pub(crate) fn image_archive(&self) -> PathBuf {
         self.data_dir().join(format!(".belay-images-{}", self.mutation.run))

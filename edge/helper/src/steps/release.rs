@@ -117,7 +117,7 @@ impl Effect for Cleanup {
         }
         // Removes an unfinished backup: it contains the cluster's keys.
         remove_tree(&partial_path(&step.places.backup_dir(&step.mutation.run)))?;
-        remove_tree(&step.data_dir().join(format!(".belay-extract-{}", step.mutation.run)))?;
+        remove_tree(&step.extraction_scratch())?;
         if step.run().put_back.is_some() {
             remove_canary_volume(step);
         }

@@ -6,7 +6,7 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read as _, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use belay_facts::ErrorCode;
@@ -47,7 +47,7 @@ impl Effect for Stage {
                     Err(fault) => Found::Partial(fault.message),
                 })
             }
-            (None, None) if !scratch(step).exists() => Ok(Found::NotDone),
+            (None, None) if !step.extraction_scratch().exists() => Ok(Found::NotDone),
             _ => Ok(Found::Partial("the staged binary is incomplete".into())),
         }
     }
@@ -79,7 +79,7 @@ impl Effect for Stage {
         {
             staged = stage_artifact(step, &self.artifact, Some(&other));
         }
-        let cleaned = tree::remove_tree(&scratch(step));
+        let cleaned = tree::remove_tree(&step.extraction_scratch());
         if staged.is_err() {
             let _ = durable::remove(&step.slot());
         }
@@ -98,11 +98,6 @@ fn other_copy(step: &Step<'_>, artifact: &ArtifactSpec, have: &str) -> Option<St
     let is_intact = |path: &str| digest_file(Path::new(path)).is_ok_and(|(digest, _)| digest == artifact.digest);
     let copies = restorables(step.places).into_iter().filter(|copy| copy.binary_digest == artifact.digest);
     if is_intact(have) { None } else { copies.map(|copy| copy.binary).find(|path| is_intact(path)) }
-}
-
-/// The scratch data directory. It is in the file system of the real one, so that its content can be moved there.
-fn scratch(step: &Step<'_>) -> PathBuf {
-    step.program_dir().join(format!(".belay-extract-{}", step.mutation.run))
 }
 
 fn stage_artifact(
@@ -124,7 +119,7 @@ fn stage_artifact(
     labels::label_staged_binary(step, &slot);
     make_executable(step, &slot)?;
     crash_point(format_args!("made the slot executable"));
-    let scratch = scratch(step);
+    let scratch = step.extraction_scratch();
     tree::remove_tree(&scratch)?;
     fs::DirBuilder::new()
         .mode(0o700)

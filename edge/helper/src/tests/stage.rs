@@ -3,7 +3,7 @@
 use std::fs;
 
 use belay_facts::Digest;
-use belay_steps::Stage;
+use belay_steps::{Cleanup, Stage};
 use belay_wire::{ArtifactSpec, FaultKind, Op, StepMode};
 
 use super::node::{NEW, Node, OLD, Quiet, hash_of, k3s, listing, proven};
@@ -39,6 +39,16 @@ fn a_verified_artifact_becomes_the_other_binary_and_live_files_stay() {
     let mode = |path: &str| std::os::unix::fs::MetadataExt::mode(&fs::metadata(node.path(path)).unwrap());
     assert_eq!(mode(&format!("bin/.k3s.belay-{}", node.run)), mode("bin/k3s"));
     assert!(!node.path(&format!("k3s/.belay-extract-{}", node.run)).exists());
+}
+
+#[test]
+fn the_cleanup_removes_an_interrupted_extraction_outside_the_data_directory() {
+    let mut node = Node::new();
+    node.target.program_dir = Some(node.path("programs").to_string_lossy().into_owned());
+    node.act(node.fence());
+    fs::create_dir_all(node.path(&format!("programs/.belay-extract-{}/data", node.run))).unwrap();
+    node.act(Op::Cleanup(Cleanup { keep_way_back: false }));
+    assert_nothing_left(&node);
 }
 
 #[test]
