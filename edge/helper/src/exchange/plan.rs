@@ -20,7 +20,7 @@ use crate::exchange::binary::{exchange_with_slot, has_binary, refill_slot_from_b
 use crate::exchange::marker::{create_marker, drop_marker};
 use crate::exchange::sides::{Exchanged, exchange_progress};
 use crate::exchange::{carry, lay_down, sides};
-use crate::facts::links::{data_links, set_links};
+use crate::facts::links::{data_links, restorable_links, set_links};
 use crate::files::fault::{Attempt as _, failed, needs_human};
 use crate::node::record::{ExchangePlan, Side};
 use crate::node::step::Step;
@@ -148,7 +148,7 @@ fn move_links(step: &mut Step<'_>, plan: &ExchangePlan) -> Result<(), Fault> {
     if mutated(Mutant::ForgetLinks) {
         return Ok(());
     }
-    set_links(&step.program_dir(), &plan.links)?;
+    set_links(&step.program_dir(), &restorable_links(&step.program_dir(), &plan.links))?;
     for path in [step.server(), step.binary()] {
         durable::sync_parent(&path).attempt(|| format!("{} could not be synced to disk", path.display()))?;
     }

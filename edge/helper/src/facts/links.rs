@@ -4,8 +4,8 @@
 //! to the other version. Belay updates them as K3s would have done during an extraction.
 
 use std::ffi::OsStr;
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use belay_facts::DataLink;
 use belay_journal::durable;
@@ -13,67 +13,113 @@ use belay_wire::Fault;
 
 use crate::facts::process::is_hash;
 use crate::files::fault::Attempt as _;
+use crate::files::optional::if_exists;
 
 /// The link to the binary that implements all of K3s' CNI plugins. Without it, K3s takes the plugins from its own `bin`.
 const CNI_BINARY: &str = "cni/cni";
 
-/// The existing links, sorted by name. The names are relative to `data/`.
+/// Links, with the first error that may have hidden one. An upgrade needs all links. A rollback continues with the readable
+/// ones, because it must work on a damaged node.
+#[derive(Default)]
+pub(crate) struct Links {
+    /// Sorted by name. The names are relative to `data/`.
+    pub readable: Vec<DataLink>,
+    first_error: Option<Fault>,
+}
+
+impl Links {
+    /// The links that exist now.
+    pub(crate) fn existing(data_dir: &Path) -> Self {
+        let data = data_dir.join("data");
+        let mut links = Self::default();
+        // Earlier releases of K3s have no such directory.
+        let plugins = if_exists(file_names(&data.join("cni"))).map(Option::unwrap_or_default);
+        let plugins = links.or_note_error(plugins, &data.join("cni"));
+        // Skip the temporary link that a killed process leaves behind.
+        let plugins = plugins.iter().filter(|name| !durable::is_temporary(name)).map(|name| format!("cni/{name}"));
+        for name in plugins.chain(["current".to_owned(), "previous".to_owned()]) {
+            let path = data.join(&name);
+            if let Some(target) = links.or_note_error(link_target(&path), &path) {
+                links.readable.push(DataLink { name, target });
+            }
+        }
+        links.readable.sort_unstable();
+        links
+    }
+
+    /// The links as K3s would leave `before` after extracting the version in `data/<hash>`.
+    pub(crate) fn after_extraction(data_dir: &Path, hash: &str, before: &[DataLink]) -> Self {
+        let target_of = |name: &str| before.iter().find(|link| link.name == name).map(|link| link.target.clone());
+        let mut links = Self::default();
+        for link in before.iter().filter(|link| link.name.starts_with("cni/")) {
+            links.readable.push(DataLink { name: link.name.clone(), target: with_hash(&link.target, hash) });
+        }
+        if let Some(cni_binary) = target_of(CNI_BINARY) {
+            links.add_new_plugins(&data_dir.join("data"), hash, &with_hash(&cni_binary, hash));
+        }
+        let target = data_dir.join("data").join(hash).to_string_lossy().into_owned();
+        let previous = match target_of("current") {
+            // `current` names this version already, and then K3s does not touch `previous` either.
+            Some(current) if current == target => target_of("previous"),
+            current => current,
+        };
+        links.readable.push(DataLink { name: "current".into(), target });
+        links.readable.extend(previous.map(|target| DataLink { name: "previous".into(), target }));
+        links.readable.sort_unstable();
+        links
+    }
+
+    pub(crate) fn all(self) -> Result<Vec<DataLink>, Fault> {
+        self.first_error.map_or(Ok(self.readable), Err)
+    }
+
+    /// Adds links for the CNI plugins that this version adds. Like K3s, Belay keeps a user's own file of the same name.
+    fn add_new_plugins(&mut self, data: &Path, hash: &str, cni_binary: &str) {
+        let bin = data.join(hash).join("bin");
+        for file in self.or_note_error(file_names(&bin), &bin) {
+            let name = format!("cni/{file}");
+            let is_plugin =
+                self.or_note_error(link_target(&bin.join(&file)), &bin).is_some_and(|target| target == "cni");
+            if !is_plugin || self.readable.iter().any(|link| link.name == name) {
+                continue;
+            }
+            let path = data.join(&name);
+            if self.or_note_error(is_absent_or_link_to(&path, cni_binary), &path) {
+                self.readable.push(DataLink { name, target: cni_binary.to_owned() });
+            }
+        }
+    }
+
+    fn or_note_error<T: Default>(&mut self, read: io::Result<T>, path: &Path) -> T {
+        read.attempt(|| format!("{} could not be read", path.display())).unwrap_or_else(|fault| {
+            self.first_error.get_or_insert(fault);
+            T::default()
+        })
+    }
+}
+
+/// The existing links that can be read.
 #[must_use]
 pub fn data_links(data_dir: &Path) -> Vec<DataLink> {
-    let data = data_dir.join("data");
-    let cni = fs::read_dir(data.join("cni")).into_iter().flatten().flatten();
-    let names = cni.map(|entry| entry.file_name().to_string_lossy().into_owned());
-    // Skip the temporary link that a killed process leaves behind.
-    let names = names.filter(|name| !durable::is_temporary(name)).map(|name| format!("cni/{name}"));
-    let names = names.chain(["current".to_owned(), "previous".to_owned()]);
-    let mut links: Vec<DataLink> = names
-        .filter_map(|name| {
-            let target = fs::read_link(data.join(&name)).ok()?.to_string_lossy().into_owned();
-            Some(DataLink { name, target })
-        })
-        .collect();
-    links.sort_unstable();
-    links
+    Links::existing(data_dir).readable
 }
 
-/// The links as K3s would leave them after extracting the version in `data/<hash>`.
-#[must_use]
-pub fn links_for(data_dir: &Path, hash: &str, now: &[DataLink]) -> Vec<DataLink> {
-    let target = data_dir.join("data").join(hash).to_string_lossy().into_owned();
-    let current = now.iter().find(|link| link.name == "current").map(|link| link.target.clone());
-    let mut links: Vec<DataLink> = now
-        .iter()
-        .filter(|link| link.name.starts_with("cni/"))
-        .map(|link| DataLink { name: link.name.clone(), target: with_hash(&link.target, hash) })
-        .collect();
-    links.extend(new_plugin_links(data_dir, hash, now));
-    let previous = match current {
-        // `current` names this version already, and then K3s does not touch `previous` either.
-        Some(current) if current == target => now.iter().find(|link| link.name == "previous").map(|l| l.target.clone()),
-        current => current,
-    };
-    links.push(DataLink { name: "current".into(), target });
-    links.extend(previous.map(|target| DataLink { name: "previous".into(), target }));
-    links.sort_unstable();
-    links
+fn file_names(dir: &Path) -> io::Result<Vec<String>> {
+    fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
 }
 
-/// Links for the CNI plugins that this version adds. Like K3s, Belay keeps a user's own file of the same name.
-fn new_plugin_links(data_dir: &Path, hash: &str, now: &[DataLink]) -> Vec<DataLink> {
-    let Some(binary) = now.iter().find(|link| link.name == CNI_BINARY) else { return Vec::new() };
-    let data = data_dir.join("data");
-    let entries = fs::read_dir(data.join(hash).join("bin")).into_iter().flatten().flatten();
-    entries
-        .filter(|entry| fs::read_link(entry.path()).is_ok_and(|target| target == Path::new("cni")))
-        .map(|entry| format!("cni/{}", entry.file_name().to_string_lossy()))
-        .filter(|name| now.iter().all(|link| link.name != *name))
-        .map(|name| DataLink { name, target: with_hash(&binary.target, hash) })
-        // An interrupted attempt may have created the link already.
-        .filter(|link| match fs::read_link(data.join(&link.name)) {
-            Ok(target) => target == Path::new(&link.target),
-            Err(error) => error.kind() == std::io::ErrorKind::NotFound,
-        })
-        .collect()
+/// `None` if the path does not exist or is not a link.
+fn link_target(path: &Path) -> io::Result<Option<String>> {
+    match fs::read_link(path) {
+        Ok(target) => Ok(Some(target.to_string_lossy().into_owned())),
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidInput) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// An interrupted attempt may have created the link already.
+fn is_absent_or_link_to(path: &Path, target: &str) -> io::Result<bool> {
+    Ok(if_exists(path.symlink_metadata())?.is_none() || link_target(path)?.is_some_and(|found| found == target))
 }
 
 /// Whether an upgrade has added this link, so that it must go when `wanted` is restored. The links of users stay.
@@ -84,6 +130,12 @@ fn is_obsolete(link: &DataLink, wanted: &[DataLink]) -> bool {
             && with_hash(&binary.target, "") == with_hash(&link.target, "")
     });
     wanted.iter().all(|it| it.name != link.name) && (link.name == "previous" || is_plugin_of_other_version)
+}
+
+/// The links that a rollback can set. If `data/cni` is damaged, it leaves out the plugins: K3s then takes them from its own `bin`.
+pub(crate) fn restorable_links(data_dir: &Path, wanted: &[DataLink]) -> Vec<DataLink> {
+    let is_damaged = file_names(&data_dir.join("data/cni")).is_err_and(|error| error.kind() != io::ErrorKind::NotFound);
+    wanted.iter().filter(|link| !(is_damaged && link.name.starts_with("cni/"))).cloned().collect()
 }
 
 /// Whether [`set_links`] has nothing left to do.
@@ -110,6 +162,11 @@ pub(crate) fn set_links(data_dir: &Path, links: &[DataLink]) -> Result<(), Fault
     };
     let moved: Vec<(PathBuf, &Path)> =
         links.iter().filter(differs).map(|link| (data.join(&link.name), Path::new(&link.target))).collect();
+    // A rollback also restores the links of plugins if their directory is lost.
+    let cni = data.join("cni");
+    if moved.iter().any(|(path, _)| path.starts_with(&cni)) {
+        durable::create_dir(&cni, 0o755).attempt(|| format!("{} could not be created", cni.display()))?;
+    }
     durable::replace_links(&moved).attempt(|| format!("the links in {} could not be updated", data.display()))?;
     for link in data_links(data_dir).iter().filter(|link| is_obsolete(link, links)) {
         durable::remove(&data.join(&link.name)).attempt(|| format!("data/{} could not be removed", link.name))?;
@@ -125,6 +182,10 @@ fn with_hash(target: &str, hash: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn links_for(data_dir: &Path, hash: &str, before: &[DataLink]) -> Vec<DataLink> {
+        Links::after_extraction(data_dir, hash, before).all().unwrap()
+    }
 
     #[test]
     fn links_go_forward_and_back_as_an_extracting_start_moves_them() {

@@ -17,7 +17,7 @@ use crate::backups::known_runs::known_runs;
 use crate::backups::receipt::RECEIPT;
 use crate::backups::restorable::restorables;
 use crate::datastore::home::{Home, beside};
-use crate::facts::links::data_links;
+use crate::facts::links::Links;
 use crate::files::fault::{Attempt as _, refused};
 use crate::files::node_paths::NodePaths;
 use crate::files::optional::if_exists;
@@ -226,6 +226,8 @@ fn extracted_by(run: &NodeRun, programs: &Path) -> BTreeSet<PathBuf> {
     let hash_in = |link: &DataLink| link.target.split('/').rfind(|part| part.len() == 64).map(str::to_owned);
     let hashes =
         run.staged.iter().map(|staged| staged.data_hash.clone()).chain(run.links_before.iter().filter_map(hash_in));
-    let is_linked = |hash: &String| data_links(programs).iter().any(|link| link.target.contains(hash));
+    // An unreadable link may name any of them.
+    let Ok(links) = Links::existing(programs).all() else { return BTreeSet::new() };
+    let is_linked = |hash: &String| links.iter().any(|link| link.target.contains(hash));
     hashes.filter(|hash| hash.len() == 64 && !is_linked(hash)).map(|hash| programs.join("data").join(hash)).collect()
 }

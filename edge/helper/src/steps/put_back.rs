@@ -16,7 +16,7 @@ use crate::datastore::lost::{Lost, Since, compare};
 use crate::exchange::down::Down;
 use crate::exchange::marker::drop_marker;
 use crate::exchange::plan::{exchange_as_planned, exchange_proof, is_begun, is_live, is_or_was_live};
-use crate::facts::links::{are_links_set, data_links};
+use crate::facts::links::{are_links_set, data_links, restorable_links};
 use crate::files::fault::{Attempt as _, failed, needs_human, stale};
 use crate::files::tree::inode;
 use crate::node::effect::{Effect, Found};
@@ -42,7 +42,8 @@ impl Effect for PutBack {
         let is_copy_live = is_or_was_live(step, &plan, step.run().put_back.is_some());
         let is_exchanged = is_copy_live && step.binary_digest()? == plan.binary && !step.marker().exists();
         // K3s may move these links when it starts. So they count only until this step is recorded as done.
-        let has_links = are_links_set(&step.program_dir(), &plan.links) || step.run().put_back.is_some();
+        let links = restorable_links(&step.program_dir(), &plan.links);
+        let has_links = are_links_set(&step.program_dir(), &links) || step.run().put_back.is_some();
         if is_exchanged && has_links {
             Ok(Found::Done(put_back_proof(step, &plan)))
         } else {

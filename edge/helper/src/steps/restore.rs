@@ -5,6 +5,7 @@
 use std::fs;
 use std::path::Path;
 
+use belay_facts::DataLink;
 use belay_journal::durable;
 use belay_steps::{MultiServerRestore, Restore};
 use belay_wire::{Fault, PutBackProof};
@@ -23,7 +24,7 @@ use crate::exchange::stopped_copy::check_stopped_copy;
 use crate::exchange::{carry, lay_down, sides};
 use crate::facts::discovery::Installation;
 use crate::facts::history::History;
-use crate::facts::links::{data_links, links_for};
+use crate::facts::links::{Links, data_links};
 use crate::facts::token;
 use crate::files::fault::{Attempt as _, failed, refused, stale};
 use crate::files::tree::inode;
@@ -126,7 +127,7 @@ fn decide(step: &mut Step<'_>, seen_revision: u64) -> Result<ExchangePlan, Fault
         keep: rebuilt.path,
         binary: target.new,
         slot: step.slot().to_string_lossy().into_owned(),
-        links: links_for(&step.program_dir(), &staged.data_hash, &data_links(&step.program_dir())),
+        links: links_after_restore(step, &staged.data_hash),
         revision: highest.saturating_add(MARGIN),
         kept_revision: rebuilt.revision,
         abandoned_revision: Some(rollback_copy.revision),
@@ -173,13 +174,18 @@ fn decide_without_rollback(step: &mut Step<'_>, seen_revision: u64) -> Result<Ex
         keep: rebuilt.path,
         binary: target.new,
         slot: step.slot().to_string_lossy().into_owned(),
-        links: links_for(&step.program_dir(), &staged.data_hash, &data_links(&step.program_dir())),
+        links: links_after_restore(step, &staged.data_hash),
         revision,
         kept_revision: rebuilt.revision,
         abandoned_revision: None,
         begun_up: step.now().uptime.as_millis(),
         lay_down: if has_own_backup { lay_down::missing_files(step)? } else { Vec::new() },
     })
+}
+
+/// A restore must work on a damaged node, so it continues without the links that cannot be read.
+fn links_after_restore(step: &Step<'_>, hash: &str) -> Vec<DataLink> {
+    Links::after_extraction(&step.program_dir(), hash, &data_links(&step.program_dir())).readable
 }
 
 /// Writes the list of objects that the restore discards, if the current datastore is readable. Ignores errors: the restore must not fail

@@ -10,7 +10,7 @@ use crate::exchange::down::Down;
 use crate::exchange::marker::{create_marker, drop_marker};
 use crate::exchange::packaged::Leaving;
 use crate::exchange::stopped_copy::check_stopped_copy;
-use crate::facts::links::{are_links_set, data_links, links_for, set_links};
+use crate::facts::links::{Links, are_links_set, restorable_links, set_links};
 use crate::files::fault::{failed, refused, stale};
 use crate::node::effect::{Effect, Found};
 use crate::node::record::Before;
@@ -33,8 +33,10 @@ impl Effect for Swap {
         let Some(staged) = &step.run().staged else {
             return Ok(Found::Partial("the new version is installed, but nothing is staged".into()));
         };
-        if !are_links_set(&step.program_dir(), &links_after(step, &staged.data_hash)) {
-            return Ok(Found::Partial("the links in data/ point to the previous version".into()));
+        match links_after(step, &staged.data_hash) {
+            Ok(links) if are_links_set(&step.program_dir(), &links) => {}
+            Ok(_) => return Ok(Found::Partial("the links in data/ point to the previous version".into())),
+            Err(fault) => return Ok(Found::Partial(fault.message)),
         }
         if step.marker().exists() && step.run().put_back_plan.is_none() {
             return Ok(Found::Partial("the marker file of the binary replacement still exists".into()));
@@ -44,10 +46,10 @@ impl Effect for Swap {
 
     fn before(&self, step: &mut Step<'_>) -> Result<Before, Fault> {
         let target = step.target();
-        let before = Before { links: data_links(&step.program_dir()), ..Before::default() };
         if step.run().is_rolling_back() {
             return Err(refused("this run is rolling back"));
         }
+        let before = Before { links: required(step, Links::existing(&step.program_dir()))?, ..Before::default() };
         let slot_digest = step.slot_digest()?;
         // An earlier attempt has exchanged the binary. Only the links are left to move.
         if step.binary_digest()? == target.new && slot_digest == Some(target.old) {
@@ -55,6 +57,10 @@ impl Effect for Swap {
         }
         ensure_rollback_is_possible(step)?;
         refuse_reinstall(step)?;
+        // If the new links cannot be determined, fail while the old binary is still installed.
+        if let Some(staged) = &step.run().staged {
+            links_after(step, &staged.data_hash)?;
+        }
         // This is the digest of the very file that will be executed. If the file is unchanged since then, it was
         // computed before the stop.
         if slot_digest != Some(target.new) && !mutated(Mutant::SwapUnverified) {
@@ -83,7 +89,7 @@ impl Effect for Swap {
         }
         let hash = step.run().staged.as_ref().map(|staged| staged.data_hash.clone());
         let hash = hash.ok_or_else(|| refused("nothing is staged on this node"))?;
-        set_links(&step.program_dir(), &links_after(step, &hash))?;
+        set_links(&step.program_dir(), &links_after(step, &hash)?)?;
         let installed_digest = step.binary_digest()?;
         if installed_digest != step.target().new {
             return Err(failed(format!(
@@ -114,8 +120,7 @@ fn ensure_rollback_is_possible(step: &Step<'_>) -> Result<(), Fault> {
 fn exchange_under_marker(step: &mut Step<'_>) -> Result<(), Fault> {
     create_marker(step, &step.binary(), &step.slot())?;
     ensure_rollback_is_possible(step)?;
-    // A manual rollback that keeps the data is a swap to the earlier version.
-    if step.target().new_version < step.target().old_version {
+    if is_manual_rollback(step) {
         Leaving::old_version(step).set_manifests_aside(step, false);
     }
     exchange_with_slot(step)
@@ -124,10 +129,20 @@ fn exchange_under_marker(step: &mut Step<'_>) -> Result<(), Fault> {
 /// The links as K3s sets them when the new version extracts itself at a start. An interrupted attempt may have moved
 /// some of them already. Then `current` no longer says what `previous` should be, so this uses the links that the first
 /// intent recorded.
-fn links_after(step: &Step<'_>, hash: &str) -> Vec<DataLink> {
+fn links_after(step: &Step<'_>, hash: &str) -> Result<Vec<DataLink>, Fault> {
     let before = match step.run().links_before.as_slice() {
-        [] => data_links(&step.program_dir()),
+        [] => required(step, Links::existing(&step.program_dir()))?,
         known => known.to_vec(),
     };
-    links_for(&step.program_dir(), hash, &before)
+    required(step, Links::after_extraction(&step.program_dir(), hash, &before))
+}
+
+/// The links that this run cannot do without.
+fn required(step: &Step<'_>, links: Links) -> Result<Vec<DataLink>, Fault> {
+    if is_manual_rollback(step) { Ok(restorable_links(&step.program_dir(), &links.readable)) } else { links.all() }
+}
+
+/// A manual rollback that keeps the data is a swap to the earlier version.
+fn is_manual_rollback(step: &Step<'_>) -> bool {
+    step.target().new_version < step.target().old_version
 }

@@ -13,7 +13,7 @@ use crate::exchange::down::Down;
 use crate::exchange::marker::{create_marker, drop_marker};
 use crate::exchange::packaged::Leaving;
 use crate::exchange::stopped_copy::{may_have_run_since_copy, new_version_ran, too_late};
-use crate::facts::links::{are_links_set, set_links};
+use crate::facts::links::{are_links_set, restorable_links, set_links};
 use crate::files::fault::{failed, needs_human, refused, stale};
 use crate::files::tree::{inode, partial_path, remove_tree};
 use crate::node::effect::{Effect, Found};
@@ -28,7 +28,8 @@ impl Effect for SwapBack {
             return Ok(Found::NotDone);
         }
         let run = step.run();
-        let links_are_back = run.links_before.is_empty() || are_links_set(&step.program_dir(), &run.links_before);
+        let links = restorable_links(&step.program_dir(), &run.links_before);
+        let links_are_back = links.is_empty() || are_links_set(&step.program_dir(), &links);
         // After a `put-back`, the path of the copy holds the data of the abandoned version, which must be kept.
         let removes_copy = run.put_back_plan.is_none() && !run.keeps_live_data();
         let has_copy =
@@ -90,7 +91,7 @@ impl Effect for SwapBack {
             drop_marker(step)?;
         }
         exchanged?;
-        let links = step.run().links_before.clone();
+        let links = restorable_links(&step.program_dir(), &step.run().links_before);
         if !links.is_empty() {
             set_links(&step.program_dir(), &links)?;
         }

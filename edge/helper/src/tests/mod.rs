@@ -32,6 +32,7 @@ mod inventory;
 mod kept_backups;
 mod later;
 mod lease;
+mod links;
 mod member;
 mod mutants;
 pub(crate) mod node;

@@ -105,6 +105,18 @@ fn extracted_data_that_a_process_runs_from_stays() {
 }
 
 #[test]
+fn extracted_data_stays_if_an_unreadable_link_may_name_it() {
+    let node = committed();
+    let (cni, staged) = (node.path("k3s/data/cni"), node.path("k3s/data").join(hash_of(NEW)));
+    fs::remove_file(node.path("k3s/data/current")).unwrap();
+    fs::remove_dir_all(&cni).unwrap();
+    let is_leftover = || leftovers(&node.places, None).unwrap().iter().any(|it| staged.to_string_lossy() == it.path);
+    assert!(is_leftover());
+    symlink(&cni, &cni).unwrap();
+    assert!(!is_leftover());
+}
+
+#[test]
 fn only_leftovers_are_removed_whatever_paths_are_requested() {
     let node = committed();
     let server = node.path("k3s/server").to_string_lossy().into_owned();
