@@ -38,6 +38,9 @@ pub struct Status {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upload_trouble: Option<String>,
     pub drill: Option<Proven>,
+    /// Why the results of drills could not be read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub drill_error: Option<String>,
     /// `None` if no policy is enabled.
     pub policy: Option<PolicyLine>,
 }
@@ -133,6 +136,9 @@ impl Status {
         }
         if self.policy.as_ref().is_some_and(|policy| policy.needs_user) {
             return Some(("The policy is waiting for you.".into(), "belay auto status".into()));
+        }
+        if self.drill_error.is_some() {
+            return Some(("The results of rehearsals and drills cannot be read.".into(), self.belay("check stable")));
         }
         if self.drill.as_ref().is_some_and(|drill| !drill.held) {
             return Some(("The last drill failed.".into(), self.belay("drill")));

@@ -43,8 +43,11 @@ pub async fn status(context: &Context) -> Result<Status, Error> {
     let scheduled_backups = Some(context.state.auto())
         .filter(|auto| context.node().is_none() && auto.are_scheduled_runs_enabled())
         .and_then(|auto| auto.memory().backups);
-    let rehearsals = cluster.and_then(|cluster| context.state.rehearsals_of(&cluster.id).ok()).unwrap_or_default();
-    let drill = rehearsals.into_iter().rfind(|past| past.drill);
+    let (drill, drill_error) = match cluster.map(|cluster| context.state.rehearsals_of(&cluster.id)) {
+        Some(Ok(rehearsals)) => (rehearsals.into_iter().rfind(|past| past.drill), None),
+        Some(Err(error)) => (None, Some(error.to_string())),
+        None => (None, None),
+    };
     let (left_open, worse) = since_last_change(context, facts).unwrap_or_default();
     let is_running = this_node.unit.as_ref().is_some_and(|unit| unit.active_state == "active");
     Ok(Status {
@@ -65,6 +68,7 @@ pub async fn status(context: &Context) -> Result<Status, Error> {
             at: drill.at,
             held: drill.outcome == RehearsalOutcome::Held,
         }),
+        drill_error,
         policy: if context.node().is_none() { policy_line(context) } else { None },
     })
 }

@@ -57,7 +57,10 @@ pub fn status_text(status: &Status, style: Style) -> String {
     text.extend(status.worse.iter().take(shown.max(MAX_NODES)).map(|worse| row("degraded", &style.cut(worse, 240))));
     text += &row("backup", &last_result(&status.backup, "verified"));
     text.extend(status.backup_trouble.iter().map(|trouble| row("", &style.cut(trouble, 400))));
-    text += &row("drill", &last_result(&status.drill, "passed"));
+    text += &match &status.drill_error {
+        Some(error) => row("drill", &format!("unknown: {}", style.cut(error, 400))),
+        None => row("drill", &last_result(&status.drill, "passed")),
+    };
     text += &row(
         "policy",
         &style.cut(status.policy.as_ref().map_or("not enabled on this machine", |policy| &policy.says), 240),

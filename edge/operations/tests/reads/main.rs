@@ -41,6 +41,7 @@ mod resumed_restore;
 mod sandbox;
 mod scenarios;
 mod split_brain;
+mod status;
 mod sweep;
 mod vanished;
 mod volumes;

@@ -79,6 +79,7 @@ pub enum Operation {
     Policy(String),
     /// `belay approve RUN`. It exits with 1 if the run has no regression to accept.
     Accept(String),
+    Status,
 }
 
 /// A cluster, with the state directory of the machine that runs Belay.
@@ -125,6 +126,11 @@ impl World {
 
     pub fn with(mut self, change: impl FnOnce(&mut Cluster)) -> Self {
         change(&mut self.cluster);
+        self
+    }
+
+    pub fn with_file(mut self, path: &str, content: &str) -> Self {
+        self.files.insert(path.into(), content.into());
         self
     }
 
@@ -224,6 +230,11 @@ async fn carry_out(operation: &Operation) -> Result<Exit, Error> {
             let options =
                 Approve { plan: run.clone(), key: None, until: None, witness: Default::default(), dry_run: false };
             Ok(accept_follow_ups(&CONTEXT, &options)?.map_or(Exit::No, |_| Exit::Done))
+        }
+        Operation::Status => {
+            let status = belay_operations::status::status(&CONTEXT).await?;
+            log::info!("{}\nhealthy: {}", serde_json::json!(status), status.advice().well);
+            Ok(Exit::Done)
         }
         Operation::Policy(spec) => {
             fs::create_dir_all("/etc/belay").unwrap();

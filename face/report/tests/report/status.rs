@@ -69,6 +69,13 @@ fn a_k3s_that_was_started_in_the_middle_of_a_rollback_keeps_its_data() {
 }
 
 #[test]
+fn an_unreadable_drill_is_shown_as_unknown() {
+    let status = Status { drill_error: Some("its file is damaged".into()), ..well() };
+    let text = status_text(&status, Style::default());
+    assert!(text.contains("unknown: its file is damaged") && !text.contains("none yet"), "{text}");
+}
+
+#[test]
 fn a_failed_upload_is_a_trouble() {
     assert_eq!(next(|it| it.upload_trouble = Some("failed".into())), (false, "journalctl -u belay-s3".to_owned()));
 }
