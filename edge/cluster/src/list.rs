@@ -80,8 +80,7 @@ impl Api {
                 Ok(list) => {
                     found.extend(list.items.into_iter().map(map));
                     match list.metadata.continue_.filter(|token| !token.is_empty()) {
-                        // The token contains the revision. The API refuses a request that also has a `resourceVersion`.
-                        Some(token) => page = ListParams::default().limit(PAGE).continue_token(&token),
+                        Some(token) => page = next_page(first, &token),
                         None => return Ok(found),
                     }
                 }
@@ -93,5 +92,21 @@ impl Api {
                 Err(error) => return Err(error.with_missing_right(&read.right(""))),
             }
         }
+    }
+}
+
+/// The token contains the revision, and the API refuses a request that also has a `resourceVersion`. It does not contain the selectors.
+fn next_page(first: &ListParams, token: &str) -> ListParams {
+    ListParams { resource_version: None, version_match: None, ..first.clone() }.limit(PAGE).continue_token(token)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_later_page_keeps_the_selectors_but_not_the_revision() {
+        let selected = ListParams::default().labels("app=web").fields("spec.nodeName=n1");
+        assert_eq!(next_page(&selected.clone().match_any(), "t"), selected.limit(PAGE).continue_token("t"));
     }
 }
